@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 
 REDACTED = "[redacted]"
 
-# Both are matched against a name in lower case with '_' between its words.
+# _SECRET_NAME and _SETTING_ABOUT_SECRET are matched against an option's name in lower case, with '_' between its words.
 _SECRET_NAME = re.compile(
     r"(?:password|passwd|passphrase|secret|token|cookie|(?:^|_)(?:pass|credentials?|community))\d*(?:_|$)"
     r"|(?:(?:api|private|secret|access|auth|shared|account|encrypt|encryption|file|heartbeat)_?key|hmac_keys?"
@@ -24,7 +24,7 @@ _SETTING_ABOUT_SECRET = re.compile(
     r"|rounds|algorithm|days|age|count|attempts|regex|description|roles|driver|limit)$"
     r"|^(?:skip|no|ask|validate)_|password_check"
 )
-# 'lrm://' is what cibsecret(8) leaves in the CIB.
+# Values that are never secrets. 'lrm://' is what cibsecret(8) leaves in the CIB.
 _PLACEHOLDERS = frozenset(("", "on", "off", "yes", "no", "true", "false", "none", "lrm://", "..."))
 _LONGEST_HARMLESS_VALUE = 100
 
@@ -99,11 +99,11 @@ _REST_OF_VALUE = re.compile(
 # The closing quote is missing if the log has truncated the line.
 _XML_ATTRIBUTE = re.compile(r"""\s+([\w-]+)=("[^"]*"?|'[^']*'?)""")
 _XML_PAIR = re.compile(rf"<(nvpair|change-attr)(?:{_XML_ATTRIBUTE.pattern})+")
-# The tools log their command line, and so does sudo.
+# Pacemaker's command-line tools log their arguments, which may include a secret, and sudo does too.
 _CIB_TOOL = re.compile(r"\bcrm_(?:resource|attribute) ")
 _NAME_OPTION = re.compile(rf" (?:-[pn] ?|--(?:set-parameter|name)[ =]){_NAME}")
 _VALUE_OPTION = re.compile(r" (?:-v ?|--(?:parameter-value|update)[ =])(.+)")
-# A line with none of these cannot match. Skipping it keeps large logs fast.
+# A line without any of these words contains no secret. Skipping it keeps large logs fast.
 _HINT = re.compile(
     r"pass|secret|token|cookie|credential|community|key(?!stone)|sessionid|auth|pw|psk|kg|kek|://|identified|gaaaaa"
     r"|-p|redis-cli|curl|_user|@tcp|@unix|parseerror|unknown variable|url from|value="
@@ -122,7 +122,7 @@ def is_secret(name: str, value: str) -> bool:
         # 'wsrep_sst_auth=mysql:' selects socket authentication and has no password.
         return bool(value.partition(":")[2])
     if name == "token" and value.isdecimal() and len(value) < 6:
-        return False  # Corosync's token timeout
+        return False  # A number assigned to 'token' is Corosync's token timeout.
     return _SECRET_NAME.search(name) is not None
 
 

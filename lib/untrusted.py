@@ -1,4 +1,4 @@
-"""Make what a node has returned safe to use and to print."""
+"""Validate and sanitise the data that a node has returned, before it is used or printed."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def printable(text: str, keep: str = "") -> str:
 
 
 def is_plain_name(name: str) -> bool:
-    """Return whether the *name* of a node or a resource means nothing special as an argument, a file or shell text."""
+    """Return whether a node's or resource's *name* is safe as an argument, as a file name and in a shell script."""
     return re.fullmatch(r"[\w:][\w.:@-]{0,254}", name) is not None
 
 

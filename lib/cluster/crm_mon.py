@@ -16,7 +16,10 @@ COMMAND = ("crm_mon", "-1", "--inactive", "--output-as=xml")
 PROMOTED = "Promoted"
 ACTIVE_ROLES = ("Started", PROMOTED, "Unpromoted")
 _CHANGING_ROLES = ("Starting", "Stopping", "Promoting", "Demoting", "Migrating")
-"""crm_mon shows these operations as the role. Its attribute ``pending`` has only the others, such as a monitor."""
+"""crm_mon shows these operations as the role.
+
+It lists only the other operations, such as a monitor, in the attribute ``pending``.
+"""
 _HARD_EXIT_CODES = (ERR_ARGS, ERR_UNIMPLEMENTED, ERR_PERM, ERR_INSTALLED, ERR_CONFIGURED)
 INFINITY = 1000000
 _PENDING_CALL = "-1"
@@ -76,7 +79,7 @@ class Failure:
 
     @property
     def is_hard(self) -> bool:
-        """Whether Pacemaker does not retry on that node, whatever the migration-threshold, until the failure expires.
+        """Whether this failure bans the resource from its node until it expires, regardless of migration-threshold.
 
         Source: Pacemaker Administration, "OCF Return Codes", recovery types hard and fatal.
         """
@@ -107,7 +110,8 @@ class ClusterStatus:
 
     *options* has cluster options such as ``maintenance-mode``. *pending_fencing* has (action, node) pairs.
     *failed_fencing* has the nodes whose last finished fencing has failed. *failing_devices* has the (id, node) of each
-    started fence device whose last operation has failed. With ``on-fail=ignore``, its instance looks healthy.
+    started fence device whose last operation has failed. With ``on-fail=ignore``, such a device looks healthy in
+    crm_mon.
     """
 
     dc: str
@@ -154,7 +158,7 @@ def parse(text: str) -> ClusterStatus:
 
 
 def _failing_devices(root: Element) -> Iterable[tuple[str, str]]:
-    """A failure stays listed after the device has recovered, but the history has the results in their order."""
+    """Read the operation history, because crm_mon still lists a failure after the device has recovered."""
     started = {
         (element.get("id"), node.get("name"))
         for element in root.iterfind("resources//resource[@failure_ignored='true']")
@@ -205,7 +209,8 @@ def _degraded(root: Element) -> frozenset[tuple[str, str]]:
 def _instances(root: Element, degraded: Collection[tuple[str, str]]) -> Iterable[Instance]:
     clones = {member: clone.get("id") or "" for clone in root.iter("clone") for member in clone.iter("resource")}
     for element in root.iterfind("resources//resource"):
-        # The scheduler invents an inactive instance for the history of a node beyond clone-max.
+        # Skip an inactive orphan. Pacemaker's scheduler creates one for the operation history of a node beyond
+        # clone-max.
         if _true(element, "orphaned") and not _true(element, "active"):
             continue
         resource = (element.get("id") or "").split(":")[0]

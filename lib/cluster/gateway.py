@@ -14,7 +14,7 @@ PROBE_TIMEOUT = 30.0
 
 @dataclass(frozen=True)
 class Gateway:
-    """A *node* of *remote*. It never changes, so a change whose result was lost is not repeated on another node."""
+    """One fixed *node* of *remote*. If a command's result is lost, the command is not repeated on another node."""
 
     remote: Remote
     node: str
@@ -27,7 +27,8 @@ class Gateway:
 def first_answering(remote: Remote, probe: Sequence[str]) -> Gateway:
     """Return the first node of *remote* on which *probe* succeeds. That command must change nothing.
 
-    An only node is returned without asking it. Raises Unavailable, with each node's cause, if none answers.
+    If *remote* has only one node, that node is returned without a probe. Raises Unavailable, with each node's cause, if
+    none answers.
     """
     if len(remote.nodes) == 1:
         return Gateway(remote, remote.nodes[0])

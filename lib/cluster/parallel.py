@@ -1,4 +1,4 @@
-"""Run calls that may block for long, without delaying Ctrl-C or the exit, as ``concurrent.futures`` would."""
+"""Run blocking calls in parallel. Unlike ``concurrent.futures``, this does not delay Ctrl-C or the program's exit."""
 
 from __future__ import annotations
 

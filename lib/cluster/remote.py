@@ -7,6 +7,7 @@ Docker for the lab. The design follows ``control/core.clj`` in Jepsen.
 from __future__ import annotations
 
 import os
+import time
 from collections.abc import Sequence
 from typing import Protocol
 
@@ -50,7 +51,7 @@ def run_checked(
 
 
 class LocalRemote:
-    """This machine, which is the only node that it reaches."""
+    """Runs commands on the local machine only."""
 
     def __init__(self) -> None:
         self.nodes: tuple[str, ...] = (os.uname().nodename,)
@@ -61,7 +62,9 @@ class LocalRemote:
         """See :meth:`Remote.run`. Commands for root run as the caller, whom Pacemaker's ACLs may allow to read."""
         if node not in self.nodes:
             raise Unreachable(f"{node} is not this machine")
+        began = time.monotonic()
         result = RealHost().run(argv, timeout=timeout, stdin=stdin or b"", user="" if user == "root" else user)
-        if result.rc == TIMED_OUT and result.err.startswith(f"{argv[0]} timed out after"):
+        # Check the elapsed time too, because a command such as timeout(1) can return the exit code TIMED_OUT by itself.
+        if result.rc == TIMED_OUT and time.monotonic() - began >= timeout:
             raise TimedOut(f"{node}: `{' '.join(argv)[:120]}` timed out after {timeout:g} s")
         return result

@@ -2,7 +2,8 @@
 
 The exit code of ssh cannot tell a command's own failure from that of the connection or of sudo, and login scripts can
 add to the output. So a wrapper on the node frames the command's output with a random marker, and puts the exit code
-into the closing frame. Without the opening frame the login has failed, and without the closing one the connection has.
+into the closing frame. A missing opening frame means that the login has failed. A missing closing frame means that the
+connection was lost.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from quorate.lib.errors import Failed, Problem, Unavailable
 from quorate.lib.system.host import Result
 
 MAX_OUTPUT = 64 << 20
-"""Bytes that one command may print. The CIB of a large cluster has a few MiB."""
+"""The maximum number of bytes that one command may print. The CIB of a large cluster has a few MiB."""
 _GRACE_PERIOD = 2.0
 """Seconds that the node has, after the timeout, to report that it has killed the command."""
 _CHUNK = 65536
@@ -39,14 +40,15 @@ _OPTIONS = (
     # Notice within 20 s that a node has lost its power.
     "ServerAliveInterval=5",
     "ServerAliveCountMax=3",
-    # What ssh_config sets for interactive logins would make a command fail.
+    # Override the settings for interactive logins in ssh_config, which would make a command fail.
     "ClearAllForwardings=yes",
     "RemoteCommand=none",
     # All commands for a node share one connection, which ends by itself after 10 s without a command.
     "ControlMaster=auto",
     "ControlPersist=10",
 )
-# Root on a node could use the agent, the display or a Kerberos ticket. Unlike -o, these flags override earlier ones.
+# Never forward the ssh-agent, the X11 display or a Kerberos ticket, which root on a node could use. Unlike -o options,
+# these flags override earlier ones.
 _NO_CREDENTIALS = ("-a", "-x", "-k")
 # Arguments: USER COMMAND... The scripts have no line break, which csh as the login shell would reject.
 _BECOME = (
@@ -97,12 +99,13 @@ class SshRemote:
             raise Problem(f"--ssh: {command!r} is not a command") from None
         if not shutil.which(program):
             raise Unavailable(f"{program} is not installed; install openssh-client, or correct --ssh")
-        # Whoever can open a control socket is logged in, so the directory is private. It is not in TMPDIR, because
-        # the path of a socket may have only 107 bytes.
+        # A control socket gives access to the node without a login, so its directory is private. It is not in TMPDIR,
+        # because the path of a socket may have only 107 bytes.
         try:
             sockets = tempfile.mkdtemp(prefix="quorate-ssh-", dir="/tmp")
         except OSError:
-            # A full disk must not prevent the diagnosis.
+            # Work without a shared connection if its directory cannot be created, so that a full disk does not prevent
+            # a diagnosis.
             path = "none"
         else:
             weakref.finalize(self, shutil.rmtree, sockets, ignore_errors=True)
@@ -125,7 +128,7 @@ class SshRemote:
         """
         destination = self._destination(node)
         marker = secrets.token_hex(16)
-        # To timeout(1), 0 means no limit.
+        # Never pass 0 seconds, which timeout(1) takes as no limit.
         framed = ["sh", "-c", _FRAME, "sh", marker, f"{max(timeout, 0.01):.2f}", *argv]
         command = shlex.join(["sh", "-c", _BECOME, "sh", user, *framed])
         out = _Stream(marker)
@@ -161,7 +164,8 @@ class SshRemote:
         if not is_host_name(host):
             raise Failed(f"cannot forward to {host[:80]!r}, which is not a host name")
         self._refuse_remote_forwards(node)
-        # Until ssh notices that the node is dead, it accepts connections that lead nowhere.
+        # Send a keepalive every second. Until ssh notices that the node is dead, it accepts local connections that it
+        # cannot forward.
         options = ("ClearAllForwardings=no", "ControlPath=none", "ServerAliveInterval=1", *_OPTIONS)
         argv = [
             *self._command,
@@ -174,7 +178,8 @@ class SshRemote:
         return subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=null, stderr=null, start_new_session=True)
 
     def _refuse_remote_forwards(self, node: str) -> None:
-        # One could lead to the agent's socket. ClearAllForwardings would remove our own forwarding too.
+        # Refuse a RemoteForward in ssh_config, because it could expose the ssh-agent's socket. ClearAllForwardings is
+        # no solution, because it would remove our own forwarding too.
         argv = [*self._command, "-G", "-oClearAllForwardings=no", "--", self._destination(node)]
         try:
             settings = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, timeout=30, check=True)
@@ -184,7 +189,8 @@ class SshRemote:
             raise Failed(f"{node}: a RemoteForward in ssh_config would let this node reach your machine; remove it")
 
     def _destination(self, node: str) -> str:
-        # The name may come from another node, which must not decide where the operator's key is used.
+        # Refuse a node that is not a configured target. The name may come from another node, which must not decide
+        # where the operator's key is used.
         if node not in self._users:
             raise LoginFailed(f"{node[:80]!r} is not one of the hosts that you named ({', '.join(self.nodes)})")
         login = self._users[node]
@@ -202,7 +208,7 @@ class _Stream:
         self.rc: int | None = None
 
     def add(self, chunk: bytes) -> None:
-        # A frame can be split between two chunks.
+        # Search again from slightly before the new data, because a frame marker can be split between two chunks.
         position = max(0, len(self.data) - 2 * len(self._begin))
         self.data += chunk
         if not self.begun and (index := self.data.find(self._begin, position)) >= 0:
@@ -224,17 +230,19 @@ class _Stream:
 def _exchange(argv: Sequence[str], stdin: bytes, *, out: _Stream, err: _Stream, timeout: float) -> bool:
     """Run ssh until both frames are closed, it exits, or the output is too large. Return False after a timeout."""
     pipe = subprocess.PIPE
-    # Without a terminal, the ssh for a jump host cannot prompt either. It does not inherit BatchMode.
+    # Run ssh without a terminal, so that the ssh for a jump host, which does not inherit BatchMode, cannot prompt
+    # either.
     with subprocess.Popen(argv, stdin=pipe, stdout=pipe, stderr=pipe, bufsize=0, start_new_session=True) as process:
         try:
             in_time = _transfer(process, memoryview(stdin), out=out, err=err, timeout=timeout)
             if out.rc is not None:
-                # This expires if the command has left a daemon behind that keeps its output open.
+                # Wait briefly for ssh to exit. The wait times out if the command has left a daemon behind that keeps
+                # its output open.
                 with suppress(subprocess.TimeoutExpired):
                     process.wait(1)
             return in_time
         finally:
-            # Not the process group: it can include the ProxyCommand of the shared connection.
+            # Kill only ssh. Its process group can include the ProxyCommand of the shared connection.
             process.kill()
 
 
@@ -257,7 +265,8 @@ def _transfer(
             begun = out.begun
             ready = selector.select(0 if exited else 0.1)
             if exited and not ready:
-                # The shared connection's ProxyCommand can keep the pipes open.
+                # Do not wait for the end of the output, because the shared connection's ProxyCommand can keep the pipes
+                # open.
                 break
             for key, _ in ready:
                 if key.data is None:

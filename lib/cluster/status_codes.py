@@ -9,7 +9,7 @@ from enum import StrEnum
 
 
 class Code(StrEnum):
-    """A cause. *page* is the name of the page that has its runbook."""
+    """The code of one cause of failure. *page* is the name of the page that has its runbook."""
 
     page: str
 

@@ -1,6 +1,7 @@
-"""Find the resources that have nowhere else to run, by asking Pacemaker's scheduler what the loss of their node does.
+"""Find the resources that have nowhere else to run, by simulating the loss of their node in Pacemaker's scheduler.
 
-So everything counts that counts for Pacemaker: bans, rules, fail counts, colocations, orders, standby and utilization.
+The result therefore respects everything that Pacemaker does: bans, rules, fail counts, colocations, orders, standby and
+utilization.
 """
 
 from __future__ import annotations
@@ -74,7 +75,7 @@ def _active_after(simulation: Result, lost: str) -> set[str]:
 
 
 def _obstacles(instance: Instance, status: ClusterStatus, root: ElementTree.Element) -> Iterator[str]:
-    """Yield what crm_mon shows against each other node. The scheduler gives no reasons."""
+    """Yield why each other node cannot run the resource, as far as crm_mon shows. The scheduler gives no reasons."""
     family = {instance.resource, instance.clone}
     for group in root.iter("group"):
         if instance.resource in (members := {member.get("id", "") for member in group}):

@@ -2,7 +2,7 @@
 
 An agent refuses a start only if the service cannot work, or if it would endanger data or root, or give clients wrong
 answers. docs/reference/agent-behaviour.md lists those refusals. For any other problem, ``validate()`` calls
-``Context.advise``. The start logs that advice, ``validate-all`` prints it, and the doctor reports it.
+``ActionContext.advise``. The start logs that advice, ``validate-all`` prints it, and the doctor reports it.
 """
 
 from __future__ import annotations
@@ -13,10 +13,10 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from quorate.lib.ocf.agent import Context
+    from quorate.lib.ocf.agent import ActionContext
 
 
-def tolerate_at_start(context: Context, check: Callable[[], object]) -> None:
+def tolerate_at_start(context: ActionContext, check: Callable[[], object]) -> None:
     """Run *check*. Its OcfError still fails ``validate-all``, but becomes advice during a start.
 
     This is for a mistake with which the service may still work. The start's health check shows whether it does.
@@ -29,7 +29,7 @@ def tolerate_at_start(context: Context, check: Callable[[], object]) -> None:
         context.advise(error.reason, f"correct the parameters or the configuration of {context.instance}")
 
 
-def advise_if_readable(context: Context, path: str) -> None:
+def advise_if_readable(context: ActionContext, path: str) -> None:
     """Warn if the mode of *path*, a file with credentials, lets every account read it. It need not exist."""
     try:
         mode = context.host.files.mode(path) if path else 0

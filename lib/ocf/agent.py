@@ -9,28 +9,31 @@ from quorate.lib.system.deadline import Deadline
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.lib.ocf.log import Log
+    from quorate.lib.ocf import Log
     from quorate.lib.rc import Rc
     from quorate.lib.system.host import Host
 
 
-class Context:
+class ActionContext:
     """One invocation of an action on a resource instance.
 
     Attributes:
         instance: The resource id without a clone suffix.
         timeout: The action's timeout in seconds.
+        deadline: When the current work must end. The sentinel reuses an agent, and sets a new deadline for each check.
         depth, depth_given: OCF_CHECK_LEVEL, and whether the caller set it.
         probe: A non-recurring monitor from Pacemaker. It also runs on nodes where the service is not installed.
         recurring: A monitor with a non-zero interval. A manual monitor is neither this nor a probe.
         node: The local node name, or "" if the caller did not provide it.
         node_id: The id of that node in the CIB, or "".
         advice: The fix for each problem that :meth:`advise` has reported.
+        unmanaged: Why :meth:`Agent.may_change` has refused a change, "" if it has not, or None before it reads the CIB.
     """
 
     __slots__ = (
         "action",
         "advice",
+        "deadline",
         "depth",
         "depth_given",
         "host",
@@ -41,6 +44,7 @@ class Context:
         "probe",
         "recurring",
         "timeout",
+        "unmanaged",
     )
 
     def __init__(
@@ -63,6 +67,7 @@ class Context:
         self.instance = instance
         self.action = action
         self.timeout = timeout
+        self.deadline = Deadline.of_action(host.clock, timeout)
         self.depth = depth
         self.depth_given = depth_given
         self.probe = probe
@@ -70,6 +75,7 @@ class Context:
         self.node = node
         self.node_id = node_id
         self.advice: dict[str, str] = {}
+        self.unmanaged: str | None = None
 
     def advise(self, problem: str, fix: str) -> None:
         """Warn of a problem that must not keep the service down. See :mod:`quorate.lib.ocf.advice`."""
@@ -94,13 +100,22 @@ class Agent(ServiceFacts):
     # Recommended meta attributes for the clone. Those in the topology file take precedence.
     meta: tuple[tuple[str, str], ...] = ()
 
-    def __init__(self, context: Context, params: Params) -> None:
+    def __init__(self, context: ActionContext, params: Params) -> None:
         self.context = context
         self.host = context.host
         self.log = context.log
         self.params = params
         self.deadline = Deadline.of_action(context.host.clock, context.timeout)
-        self._unmanaged: str | None = None
+        context.unmanaged = None
+
+    @property
+    def deadline(self) -> Deadline:
+        """When the current work must end. The helpers read the same deadline from the context."""
+        return self.context.deadline
+
+    @deadline.setter
+    def deadline(self, deadline: Deadline) -> None:
+        self.context.deadline = deadline
 
     def start(self) -> None:
         raise NotImplementedError
@@ -110,6 +125,9 @@ class Agent(ServiceFacts):
 
     def monitor(self, depth: int) -> Rc:
         raise NotImplementedError
+
+    def require_known_state(self) -> None:
+        """Raise OcfError if a later release has written this resource's files. Precedes every action but stop."""
 
     def validate(self) -> None:
         """Check this host's prerequisites, and change nothing. Raises OcfError: ERR_INSTALLED, ERR_ARGS or ERR_PERM.
@@ -139,19 +157,15 @@ class Agent(ServiceFacts):
         """
         if self.context.action not in ("monitor", "status"):
             return True
-        if self._unmanaged is None:
+        if self.context.unmanaged is None:
             try:
                 node = self.node()
-                self._unmanaged = self.host.attributes.unmanaged_reason(self.context.instance, node)
+                self.context.unmanaged = self.host.attributes.unmanaged_reason(self.context.instance, node)
             except OcfError as error:
-                self._unmanaged = error.reason
-        if self._unmanaged:
-            self.log.info(f"{self.context.action}: will not {change}: {self._unmanaged}")
-        return not self._unmanaged
-
-    def skipped_changes(self) -> bool:
-        """Whether :meth:`may_change` has refused a change during this action."""
-        return bool(self._unmanaged)
+                self.context.unmanaged = error.reason
+        if self.context.unmanaged:
+            self.log.info(f"{self.context.action}: will not {change}: {self.context.unmanaged}")
+        return not self.context.unmanaged
 
     @classmethod
     def ocf_type(cls) -> str:
@@ -172,7 +186,7 @@ class Agent(ServiceFacts):
         return {}
 
     @classmethod
-    def create(cls, context: Context, given: dict[str, str]) -> Agent:
+    def create(cls, context: ActionContext, given: dict[str, str]) -> Agent:
         """Return an agent with which to inspect the resource in *context*. Invalid values in *given* are replaced."""
         declaration = cls.for_resource(context.instance, given)
         return declaration(context, Params(declaration.parameters, given, lenient=True))

@@ -7,7 +7,7 @@ Pacemaker has no retry delay, but it sums all of a resource's ``fail-count-RESOU
 the agent adds one of its own with the value INFINITY, under a rule that holds only until the delay is over. The
 scheduler evaluates the rule, and runs again when it changes ("Time-based rules" in Pacemaker Explained).
 
-The delay and its end are one CIB update, so no step is left that a killed agent or a stalled daemon could miss. The
+One CIB update sets both the delay and its end, so the delay also ends if the agent is killed. The
 rule also has a beginning, so a wrong clock can move the delay but not prolong it. ``crm_resource --ban --lifetime``
 would change the configuration, whose newest version wins even if it comes from a partition without quorum.
 """
@@ -15,10 +15,9 @@ would change the configuration, whose newest version wins even if it comes from 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
 from xml.etree.ElementTree import Element, SubElement, tostring
 
-from quorate.lib.ocf.agent import Context
+from quorate.lib.ocf.agent import ActionContext
 from quorate.lib.ocf.declare import START_FAILED, NodeAttribute
 from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.system.attributes import ENVIRONMENT
@@ -27,7 +26,7 @@ from quorate.lib.system.attributes import ENVIRONMENT
 RETRY_DELAY = 20
 # Seconds by which the DC's clock may be behind this node's.
 CLOCK_TOLERANCE = 5
-# Seconds. An action has at most 3 s left after its deadline.
+# Seconds for the command that updates the CIB. Pacemaker's timeout is at most 3 s after the action's deadline.
 COMMAND_TIMEOUT = 2.0
 
 RETRY_FAIL_COUNT = NodeAttribute(
@@ -47,24 +46,18 @@ class StartDeferred(OcfError):
         self.delay = delay
 
 
-def record_failed_start(context: Context, cause: Exception, may_delay: Callable[[], bool]) -> None:
-    """Delay the next start if this one was deferred, or is not the first failure in a row. Errors are logged."""
+def record_failed_start(context: ActionContext) -> bool:
+    """Record that a start has failed, and return whether the previous start had failed too. Raises OSError."""
     files = context.host.files
     marker = START_FAILED.path(context.instance)
-    try:
-        is_first = not files.exists(marker)
-        if is_first:
-            files.make_dir(START_FAILED.directory(), 0o700)
-            files.write(marker, b"")
-        if isinstance(cause, StartDeferred):
-            delay_next_start(context, cause.delay)
-        elif not is_first and context.node_id and may_delay():
-            delay_next_start(context)
-    except (OcfError, OSError) as error:
-        context.log.warning(f"start: cannot delay the next attempt: {error}")
+    if files.exists(marker):
+        return True
+    files.make_dir(START_FAILED.directory(), 0o700)
+    files.write(marker, b"")
+    return False
 
 
-def record_successful_start(context: Context) -> None:
+def record_successful_start(context: ActionContext) -> None:
     """Forget the failed starts and their delay. Raises OSError."""
     marker = START_FAILED.path(context.instance)
     if context.host.files.exists(marker):
@@ -72,7 +65,7 @@ def record_successful_start(context: Context) -> None:
         remove_delay(context)
 
 
-def delay_next_start(context: Context, delay: int = RETRY_DELAY) -> None:
+def delay_next_start(context: ActionContext, delay: int = RETRY_DELAY) -> None:
     """Keep Pacemaker from starting this instance for *delay* seconds. Raises OcfError if the CIB is not updated."""
     now = context.host.clock.time()
     name = _set_id(context)
@@ -87,7 +80,7 @@ def delay_next_start(context: Context, delay: int = RETRY_DELAY) -> None:
     context.log.warning(f"start: Pacemaker will retry in {delay} s")
 
 
-def remove_delay(context: Context) -> None:
+def remove_delay(context: ActionContext) -> None:
     """Delete the delay, which crm_failcount shows as INFINITY even after it has expired. Errors are logged."""
     if not context.node_id:
         return
@@ -97,7 +90,7 @@ def remove_delay(context: Context) -> None:
         context.log.info(f"{context.action}: a retry delay, which expires by itself, stays in the CIB: {error}")
 
 
-def _set_id(context: Context) -> str:
+def _set_id(context: ActionContext) -> str:
     return f"quorate-retry-delay-{context.instance}-{context.node_id}"
 
 
@@ -105,7 +98,7 @@ def _date(seconds: float) -> str:
     return time.strftime("%Y-%m-%d %H:%M:%SZ", time.gmtime(seconds))
 
 
-def _update_status(context: Context, operation: str, element: Element) -> None:
+def _update_status(context: ActionContext, operation: str, element: Element) -> None:
     argv = ["cibadmin", operation, "--scope", "status", "--xml-text", tostring(element, encoding="unicode")]
     result = context.host.run(argv, timeout=COMMAND_TIMEOUT, env=ENVIRONMENT)
     if result.rc:

@@ -9,7 +9,7 @@ if TYPE_CHECKING:
 
     ParameterType = Literal["string", "integer", "boolean", "time", "select"]
 
-# Only root can access it, and a reboot empties it.
+# Only root can access this directory, and a reboot empties it.
 RUN_DIR = "/run/quorate"
 # Default monitor intervals in seconds while the sentinel watches the service: at depth 0, and at greater depths.
 WATCHED_INTERVAL = 30
@@ -162,7 +162,7 @@ class UnitOverride:
 
 
 class State:
-    """Something that an agent leaves behind for later actions. ``docs/reference/state.md`` lists all declarations.
+    """A file or attribute that an agent keeps for later actions. ``docs/reference/state.md`` lists all declarations.
 
     Declare it as a constant in a module that its users import anyway, so that a monitor loads no further module.
 
@@ -213,7 +213,7 @@ class NodeAttribute(State):
         return self.pattern.format(id=instance, **fields)
 
 
-# The state of every daemon.
+# The state files that every daemon's agent keeps.
 PID_FILE = StateFile(
     "{run}/{id}.pid",
     purpose="The pid and start time of the main process.",
@@ -272,11 +272,13 @@ class ServiceFacts:
         other_units: Units of those packages that would run unconfigured, or take the port of another service.
         lacks_unit: Its package has only an init script, so a systemd unit is rendered for it.
         releases: The Debian releases that have the service, or nothing if all have it.
-        needs: Services without which it works only in part. A deployment requires those that its release has.
+        needs: The other services that this service needs for some of its functions. A deployment requires each of them
+            that exists in its Debian release.
         proxy_port: HAProxy's default port, or 0 to derive it from the service's own.
         lacks_tls: Whether its default HTTP server stays unencrypted whatever the key ``tls`` says.
         process_names: The names in /proc/PID/comm, if they do not follow from the default of parameter ``binary``.
-        process_argument: Text in the command line that tells its processes from others with that name and account.
+        process_argument: Text in the command line that distinguishes the service's processes from other processes with
+            the same name and account.
         project: The OpenStack project. It names the account, the directory in /etc, the database and the Keystone user.
         database_sections: Sections of the configuration that name a database the service cannot work without.
         uses_broker: Whether it needs a ``transport_url``.

@@ -8,8 +8,8 @@ from __future__ import annotations
 import os
 import sys
 
-from quorate.lib.ocf.agent import Agent, Context
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf import Log
+from quorate.lib.ocf.agent import ActionContext, Agent
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import (
     DEGRADED,
@@ -30,11 +30,11 @@ if TYPE_CHECKING:
 
 PREFIX = "OCF_RESKEY_"
 META = "OCF_RESKEY_CRM_meta_"
-# These must work on a node that lacks the service, its files or its parameters.
+# These actions skip validate(), because they must work on a node that lacks the service, its files or its parameters.
 WITHOUT_VALIDATION = ("stop", "monitor", "notify", "reload-agent")
-# In bytes. Names become part of file names, which need room for a suffix.
+# The maximum length of a resource or node name in bytes. Names become part of file names, which need room for a suffix.
 MAX_NAME_LENGTH = 200
-# The limit of poll(2).
+# The longest timeout that poll(2) accepts, in milliseconds.
 MAX_TIMEOUT_MS = 2**31 - 1
 
 
@@ -71,8 +71,8 @@ def require_utf8(agent: type[Agent], given: dict[str, str]) -> None:
             raise OcfError(ERR_ARGS, f"Parameter {parameter.name} is not valid UTF-8") from None
 
 
-def context_from(agent: type[Agent], action: str, environ: dict[str, str], host: Host) -> Context:
-    """Build the Context from the OCF environment. Raises OcfError(ERR_ARGS) if OCF_CHECK_LEVEL is invalid."""
+def context_from(agent: type[Agent], action: str, environ: dict[str, str], host: Host) -> ActionContext:
+    """Build the context from the OCF environment. Raises OcfError(ERR_ARGS) if OCF_CHECK_LEVEL is invalid."""
     interval = environ.get(f"{META}interval", "")
     # Pacemaker passes no interval to a probe. It does pass the node, which a manual monitor lacks.
     probe = action == "monitor" and (interval == "0" or (not interval and f"{META}on_node" in environ))
@@ -90,7 +90,7 @@ def context_from(agent: type[Agent], action: str, environ: dict[str, str], host:
     seconds = min(milliseconds, MAX_TIMEOUT_MS) / 1000 or agent.action_timeout(action, depth)
     instance = environ.get("OCF_RESOURCE_INSTANCE", "") or agent.name
     node = environ.get(f"{META}on_node", "")
-    return Context(
+    return ActionContext(
         host,
         Log(f"{agent.name}({instance})" if is_valid_name(instance) else agent.name, environ),
         # Drop the clone suffix in 'name:0': an anonymous clone has only one instance per node.
@@ -106,7 +106,7 @@ def context_from(agent: type[Agent], action: str, environ: dict[str, str], host:
     )
 
 
-def perform(agent: type[Agent], context: Context, given: dict[str, str]) -> Rc:
+def perform(agent: type[Agent], context: ActionContext, given: dict[str, str]) -> Rc:
     """Validate the *given* parameters, run the action and return its code. Exceptions propagate."""
     action = context.action
     # OCF 1.1: validate-all at check level 0 runs only host-independent checks. Without a level, it runs all.
@@ -114,7 +114,7 @@ def perform(agent: type[Agent], context: Context, given: dict[str, str]) -> Rc:
     lenient = context.probe or action in ("stop", "notify")
     if not is_valid_name(context.instance):
         if lenient:
-            # Nothing can have been started under this name.
+            # No start accepts this invalid resource name, so nothing can be running under it.
             return NOT_RUNNING if context.probe else SUCCESS
         raise OcfError(ERR_ARGS, f"Invalid resource name: use at most {MAX_NAME_LENGTH} bytes, without spaces or '/'")
     if not lenient:
@@ -125,14 +125,21 @@ def perform(agent: type[Agent], context: Context, given: dict[str, str]) -> Rc:
         for problem in params.ignored:
             context.log.warning(f"{action}: {problem}")
     handler = agent(context, params)
+    if action != "stop" and not parameters_only:
+        handler.require_known_state()
     if action not in WITHOUT_VALIDATION and not parameters_only:
         handler.validate()
+    return _run_action(handler, given)
+
+
+def _run_action(handler: Agent, given: dict[str, str]) -> Rc:
+    action = handler.context.action
     if action == "start":
         handler.start()
     elif action == "stop":
         handler.stop()
     elif action == "monitor":
-        return handler.monitor(context.depth)
+        return handler.monitor(handler.context.depth)
     elif action == "reload-agent":
         handler.reload()
         handler.reloaded()
@@ -190,7 +197,8 @@ def call(agent: type[Agent], action: str, environ: dict[str, str], host: Host) -
 
         if reason := libraries.explain(error):
             log.error(f"{action}: {reason}")
-            # Only the checks of a running service need a library, and a restart would not install it.
+            # A Python library is missing. A monitor reports DEGRADED, because it needs a library only to check a
+            # running service, and a restart would not install the library.
             return DEGRADED if action == "monitor" else ERR_INSTALLED, reason
         log.error(f"{action}: unexpected {type(error).__name__}\n{traceback.format_exc()}")
         summary = _redact(f"{type(error).__name__}: {error}")

@@ -14,23 +14,24 @@ _ERROR_PREFIX = re.compile(
 )
 # Errors without a marker: the end of a Python traceback, Apache's configuration errors and uWSGI's socket errors.
 _BARE_ERROR = re.compile(r"(?:[\w.]+(?:Error|Exception): |AH00526: |\S+: Syntax error |bind\(\): )")
-# Headings and consequences, which say nothing about the cause.
+# Log lines that are only headings, or consequences of an earlier error, and so do not name the cause.
 _UNINFORMATIVE = re.compile(
     r"(?:\W*|BOOT FAILED|Aborting|crasher:|neighbours:|supervisor: .*|initial call: .*|(?:pid|registered_name): .*"
     r"|Exception during startup:|errorContext: .*|Mnesia.*core dumped to file.*)"
 )
 # The report of a crashed Erlang server prints its last message and its state before the reason.
 _ERLANG_SERVER = re.compile(r"\*\* (?:Generic server|State machine) .* terminating")
-# The details of such reports. They come first if the lines begin in the middle of one.
+# The detail lines of an Erlang crash report. They come first if the excerpt begins in the middle of a report.
 _ERLANG_DETAIL = re.compile(r"\[error\] <[\d.]+> (?: {3,}(?! |exception )|\*\* (?:Last|When) )")
 _ERLANG_REASON = "** Reason for termination"
-# Pacemaker keeps 128 characters of an exit reason. This is oslo.log's heading, and the module of an exception.
+# Pacemaker keeps 128 characters of an exit reason. So oslo.log's heading and the module of an exception are removed.
 _PYTHON_PREFIX = re.compile(r"^(?:Unhandled error: )?(?:(?:[a-z_]\w*\.)+(?=[A-Z]\w*: ))?")
-# oslo.db logs only a warning while it retries.
+# oslo.db logs a failed database connection only as a warning while it retries.
 _RETRIED_ERROR = re.compile(r"\bWARNING [\w.]+ \[[^\]]*\] .*?\b(\w+Error: .*)")
 _REMOTE = re.compile(r"^\[(?:remote|client) [^\]]*\] *")
 _COLOUR = re.compile(r"\x1b\[[\d;]*m")
-# What oslo.log writes while an API handles a request. oslo.db also has a request id while the application loads.
+# The lines that oslo.log writes while an API handles a client's request. A request id alone is not enough, because
+# oslo.db also logs one while the application loads.
 _REQUEST = re.compile(r"\b(?:ERROR|WARNING|INFO) (?:keystonemiddleware\.|(?!oslo_db\.)[\w.]+ \[[^\]]*\breq-)")
 
 

@@ -88,8 +88,8 @@ class Params:
         """Validate *given*. Raises OcfError(ERR_CONFIGURED) for an invalid or missing value.
 
         With *lenient*, used for stops and probes, such values are replaced by their default or safest value instead.
-        *tolerant* does that only for reloadable parameters: ERR_CONFIGURED stops the resource on all nodes, which is
-        too drastic for a value that can be corrected while it runs.
+        *tolerant* replaces only the values of reloadable parameters: ERR_CONFIGURED stops the resource on all nodes,
+        which is too drastic for a value that can be corrected while it runs.
         """
         self._values: dict[str, str] = {}
         self.given: dict[str, str] = {}

@@ -2,24 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from contextlib import suppress
 from importlib import import_module
 
-from quorate.lib.ocf.agent import Context
 from quorate.lib.ocf.params import Params
-from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
 from quorate.lib.system import libraries
-from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.disk import DiskProbe, DiskProblem
 
 ACTION = "readiness"
-"""The ``Context.action`` under which the sentinel runs the checks. It runs none while a resource is unmanaged."""
+"""The value of ``ActionContext.action`` while the sentinel runs a readiness check.
+
+The sentinel runs no readiness check while the resource is unmanaged.
+"""
 
 
 class Unverified(OcfError):
-    """The check could not do what a client does, for example without its account. That says nothing about clients."""
+    """Inconclusive: the check could not act as a client, for example because its account is missing."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(DEGRADED, reason)
@@ -30,7 +29,7 @@ class NoCredentials(Unverified):
 
 
 class LocalFault(OcfError):
-    """The instance is not ready for a cause that was found on this node, and that only its recovery removes."""
+    """The instance is not ready. The cause is on this node, and only a restart of the instance removes it."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(ERR_GENERIC, reason)
@@ -39,16 +38,6 @@ class LocalFault(OcfError):
 def check_timeout(params: Params) -> float:
     """Return the seconds that the sentinel allows for a readiness check."""
     return params.seconds("readiness_timeout" if params.get("readiness_timeout", "") else "check_timeout")
-
-
-def require_ready(context: Context, check: Callable[[Deadline], None], deadline: Deadline) -> None:
-    """Run the readiness *check* for a monitor. Raises OcfError, which is DEGRADED unless a restart can help."""
-    try:
-        check(deadline)
-    except Unverified as error:
-        context.log.info(f"{context.action}: {error.reason}")
-    except HealthCheckError as error:
-        raise OcfError(DEGRADED, f"Not ready: {error.detail}") from None
 
 
 def require_working_disk(probe: DiskProbe, timeout: float) -> None:
@@ -68,7 +57,10 @@ def require_module(name: str) -> None:
 
 
 def preload(name: str) -> None:
-    """Import the module *name*, unless it is "", before a check's time begins. The check itself reports a failure."""
+    """Import the module *name*, unless it is "", before the deadline of a readiness check begins.
+
+    An import error is ignored here, because the check itself reports it.
+    """
     if name:
         with suppress(Unverified):
             require_module(name)

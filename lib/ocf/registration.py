@@ -54,7 +54,7 @@ class Registration:
     def unregister(self) -> bool:
         """Delete the watch record and wait until the sentinel has stopped watching the instance.
 
-        Returns whether the sentinel has found it sick: it holds up its cluster, and can be killed safely.
+        Returns true if the sentinel has found that the instance delays its cluster, and can be killed safely.
         """
         if not self._enabled:
             return False

@@ -1,148 +1,151 @@
-"""Spawn a service, wait until it is ready, and explain from its logs why it is not.
+"""The single steps of a ``start`` action. The agent's ``start`` method decides their order.
 
 The monitor of a healthy service does not import this module.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Iterator
+from contextlib import contextmanager
 
-from quorate.lib.ocf.declare import Command
+from quorate.lib.ocf.declare import RUN_DIR, Command
 from quorate.lib.ocf.log_excerpt import first_error
-from quorate.lib.ocf.supervised import Processes
+from quorate.lib.ocf.supervised import LOG_DIR, Processes
 from quorate.lib.probes.tcp import accepts
-from quorate.lib.rc import ERR_GENERIC, OcfError
+from quorate.lib.rc import ERR_GENERIC, ERR_INSTALLED, OcfError
 from quorate.lib.redact import redact
-from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.port_block import PortBlock
-from quorate.lib.system.process import PidRecord, Process, describe, read_process
+from quorate.lib.system.process import PidRecord, read_process
 
-POLL_INTERVAL = 0.2
 # Seconds between checks for the first listening socket of a service. Clients that connect meanwhile are not rejected.
 LISTEN_POLL_INTERVAL = 0.01
-# Seconds for terminating a service whose start is aborted. It has no state to save yet.
-ABORT_TIMEOUT = 8.0
-# How many lines at the end of a log are searched for the cause of a failed start.
-SEARCHED_LINES = 500
 
 
 class Startup:
-    """Starts the service that *processes* tracks. *unit* is its systemd unit, or "" under direct supervision.
-
-    The functions are the hooks of :class:`quorate.lib.ocf.daemon.Daemon` in which the services differ.
+    """One start of the service that *processes* tracks.
 
     Attributes:
-        problem: Returns why the service is not ready, or "". Raises OcfError if it will not become ready.
         log_offset: The size of the service's own log file at the last :meth:`skip_earlier_logs`, in bytes.
-        pending_block: A port block whose addresses are not known until the service listens.
         spawned: Whether this action has spawned the service and not aborted it.
     """
 
-    def __init__(
-        self,
-        processes: Processes,
-        unit: str,
-        *,
-        problem: Callable[[], str],
-        terminate: Callable[[Deadline], None],
-        boot_log: Callable[[int], list[str]],
-        data_users: Callable[[], list[Process]],
-        known_secrets: Callable[[], list[str]],
-    ) -> None:
-        self.processes = processes
-        self.problem = problem
-        self.terminate = terminate
-        self.boot_log = boot_log
+    def __init__(self, processes: Processes) -> None:
         self.log_offset = 0
-        self.pending_block: PortBlock | None = None
         self.spawned = False
+        self._processes = processes
+        self._context = processes.context
         self._host = processes.host
         self._log = processes.log
-        self._unit = unit
-        self._data_users = data_users
-        self._known_secrets = known_secrets
+        # A port block whose addresses are not known until the service listens.
+        self._pending_block: PortBlock | None = None
 
-    def require_datadir_unused(self) -> None:
-        """Raise OcfError(ERR_GENERIC) if any server, including our own, is using this resource's data."""
-        if users := self._data_users():
-            raise OcfError(ERR_GENERIC, f"Data directory is in use by {describe(users)}: stop it first")
+    def require_free_port(self, endpoint: tuple[str, int] | None) -> None:
+        """Raise OcfError(ERR_GENERIC) if a process already accepts connections at *endpoint*."""
+        if endpoint and accepts(self._host, endpoint, 1.0):
+            address, port = endpoint
+            raise OcfError(ERR_GENERIC, f"port {port} on {address} is already in use by another process")
+
+    @contextmanager
+    def preparing_files(self) -> Iterator[None]:
+        """Create Quorate's run directory, and report an unknown file owner in the enclosed code as ERR_INSTALLED."""
+        self._host.files.make_dir(RUN_DIR, 0o700)
+        try:
+            yield
+        except KeyError as error:
+            raise OcfError(ERR_INSTALLED, f"there is no such user on this host: {error}") from None
+
+    @contextmanager
+    def port_blocked(self, block: PortBlock | None, *, enabled: bool) -> Iterator[None]:
+        """Reject remote clients while the enclosed code runs. Leftover rules are removed even if not *enabled*."""
+        if block is not None:
+            block.remove(self._context.deadline)
+        if block is None or not enabled:
+            yield
+            return
+        is_blocked = block.apply(self._context.deadline)
+        if not is_blocked:
+            self._pending_block = block
+        try:
+            yield
+        finally:
+            is_unblocked = block.remove(self._context.deadline)
+        if not is_unblocked:
+            # Fail the start, because clients cannot connect while the block remains. The monitor would not notice that,
+            # because it uses the loopback interface.
+            reason = "cannot remove the port block, so clients are rejected: check 'iptables -S INPUT'"
+            raise OcfError(ERR_GENERIC, reason)
+
+    @property
+    def is_block_pending(self) -> bool:
+        """Whether :meth:`port_blocked` could not tell which addresses to block, because the service was not running."""
+        return self._pending_block is not None
+
+    def block_port_once_listening(self, endpoint: tuple[str, int]) -> None:
+        """Apply a pending port block as soon as the service's sockets show which addresses to block."""
+        block = self._pending_block
+        deadline = self._context.deadline
+        if block is None:
+            return
+        for _ in deadline.polls(LISTEN_POLL_INTERVAL):
+            main = self._processes.main()
+            if main is None or deadline.passed():
+                return
+            is_blocked = block.apply(deadline, main.pid)
+            # Apply the block again for the process's actual sockets, because the service may listen on another address
+            # than the configured one.
+            if is_blocked or accepts(self._host, endpoint, deadline.at_most(1.0)):
+                block.apply(deadline, main.pid)
+                return
 
     def skip_earlier_logs(self, command: Command) -> None:
         """Quote only what the service logs from now on. An earlier error would be mistaken for the cause."""
         self.log_offset = self._host.files.size(command.log) if command.log else 0
-        self.processes.supervisor.skip_output()
+        self._processes.supervisor.skip_output()
 
-    def spawn(self, command: Command) -> None:
-        """Start the daemon and write its pid file, without waiting for it to be ready. Raises OcfError."""
-        self.require_datadir_unused()
+    def spawn(self, command: Command) -> int:
+        """Run *command* and write the pid file. Return the pid, or 0 if the process has exited. Raises OcfError."""
+        processes = self._processes
         self.skip_earlier_logs(command)
-        pid = self.processes.supervisor.spawn(command, self.processes.deadline)
+        pid = processes.supervisor.spawn(command, self._context.deadline)
         self.spawned = True
-        if not pid:
-            raise self.exit_error(pid)
-        process = read_process(self._host, pid)
-        self.processes.save(PidRecord(pid, process.start if process else 0))
-        self._log.info(f"start: {self._unit or command.argv[0]} started as pid {pid}")
+        if pid:
+            process = read_process(self._host, pid)
+            processes.save(PidRecord(pid, process.start if process else 0))
+            name = processes.unit if processes.uses_systemd() else command.argv[0]
+            self._log.info(f"start: {name} started as pid {pid}")
+        return pid
 
-    def exit_error(self, pid: int) -> OcfError:
-        """Return the error that says how the spawned process *pid* ended, and what it logged."""
-        status = self.processes.supervisor.exit_status(pid, self.processes.deadline)
+    def finish(self) -> None:
+        """Record that the spawned service is ready, and log how long the start took."""
+        self._processes.mark_started()
+        self._processes.save_worker_uids()
+        self._log.info(f"start: up after {self._context.deadline.elapsed():.1f} s")
+
+    # --- explaining a failure
+
+    def describe_exit(self, pid: int) -> str:
+        """Return how the spawned process *pid* ended, such as "Exited with status 1"."""
+        status = self._processes.supervisor.exit_status(pid, self._context.deadline)
         if status is None:
-            how = ""
-        elif status >= 0:
-            how = f" with status {status}"
-        else:
-            how = f" on signal {-status}"
-        return OcfError(ERR_GENERIC, f"Exited{how}{self.log_excerpt()}")
+            return "Exited"
+        return f"Exited with status {status}" if status >= 0 else f"Exited on signal {-status}"
 
-    def wait_until_ready(self, deadline: Deadline) -> None:
-        """Wait until the health check passes. Raises OcfError, quoting the service's log, on timeout or exit."""
-        while True:
-            problem = self.problem()
-            if not problem:
-                return
-            if deadline.passed():
-                raise OcfError(
-                    ERR_GENERIC,
-                    f"service not ready after {deadline.length:.0f} s: {problem}{self.log_excerpt()}",
-                )
-            self._host.clock.sleep(min(POLL_INTERVAL, deadline.remaining() + 0.01))
+    def summarise_logs(self, output: list[str], own_log: list[str], secrets: list[str]) -> tuple[str, str]:
+        """Return the first error and the last line, without *secrets*, and copy the last lines to the agent's log.
 
-    def block_port_once_listening(self, block: PortBlock, endpoint: tuple[str, int]) -> None:
-        """Apply *block* as soon as the service's sockets show which addresses it needs."""
-        deadline = self.processes.deadline
-        while not deadline.passed() and (main := self.processes.main()):
-            is_blocked = block.apply(deadline, main.pid)
-            # The service may turn out to listen on another address.
-            if is_blocked or accepts(self._host, endpoint, deadline.at_most(1.0)):
-                block.apply(deadline, main.pid)
-                return
-            self._host.clock.sleep(LISTEN_POLL_INTERVAL)
-
-    def abort(self) -> None:
-        """Terminate the processes of a start that cannot complete."""
-        self.terminate(self.processes.deadline.within(ABORT_TIMEOUT))
-        self.spawned = False
-
-    def logged_error(self) -> str:
-        """Return the first error that the service has logged since it was spawned, without secrets, or ""."""
-        return self._read_logs()[0]
-
-    def log_excerpt(self) -> str:
-        """Return :meth:`logged_error`, or else the last log line, as a suffix for an exit reason."""
-        error, last_line = self._read_logs()
-        if error:
-            return f": {error}"
-        return f"; last log line: {last_line}" if last_line else ""
-
-    def _read_logs(self) -> tuple[str, str]:
-        """Return the first error and the last line since the spawn, and copy the last lines to the agent's log."""
-        output = self.processes.supervisor.output(SEARCHED_LINES)
-        own_log = self.boot_log(SEARCHED_LINES)
-        if not output and not own_log:
-            return "", ""
+        *output* is the service's stdout and stderr. *own_log* is from its log file, whose errors take precedence.
+        """
         # Redact before truncating: a URL cut off before its '@' is no longer recognisable.
-        secrets = self._known_secrets()
         last_lines = [redact(line, secrets) for line in output[-5:] + own_log[-5:]]
         self._log.error("last lines of the service's logs:\n" + "\n".join(last_lines))
         return redact(first_error(own_log) or first_error(output), secrets)[:200], last_lines[-1].strip()[:200]
+
+    def unwritable_file_system(self, directories: list[str]) -> str:
+        """Describe the first full or read-only file system among *directories* and Quorate's own, or return ""."""
+        for directory in filter(None, (*directories, RUN_DIR, LOG_DIR)):
+            try:
+                if problem := self._host.files.write_obstacle(directory):
+                    return f"The file system of {directory} {problem}"
+            except OSError:
+                continue
+        return ""

@@ -1,4 +1,4 @@
-"""The processes of a resource: how they are recognised, adopted and cut off, under either supervisor.
+"""Find, adopt and kill the processes of a resource, under systemd or under direct supervision.
 
 The pid file identifies the main process, so a routine monitor needs no supervisor. Servers that run outside the
 supervisor are found by the data that they use.
@@ -14,7 +14,6 @@ from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.system import process as processes
 from quorate.lib.system.addresses import covers
-from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.process import PidRecord, Process
 
 TYPE_CHECKING = False
@@ -22,8 +21,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
     from typing import TypeVar
 
-    from quorate.lib.ocf.agent import Context
-    from quorate.lib.ocf.declare import StateFile
+    from quorate.lib.ocf.agent import ActionContext
+    from quorate.lib.ocf.declare import StateFile, UnitOverride
+    from quorate.lib.ocf.params import Params
     from quorate.lib.ocf.supervisors.base import Supervisor
 
     T = TypeVar("T")
@@ -36,53 +36,59 @@ CUT_OFF_TIMEOUT = 5.0
 
 
 class Processes:
-    """The processes of the resource in *context*, whose current action must end before ``deadline()``.
+    """The processes of the resource in *context*. :class:`quorate.lib.ocf.daemon.Daemon` describes the arguments.
 
-    *user*, *unit*, *helpers*, *wrappers* and *servers_on_data* are described in :class:`quorate.lib.ocf.daemon.Daemon`.
+    *servers_on_data* is a function because a stop must search again and again: a wrapper may restart the server.
     """
 
     def __init__(
         self,
-        context: Context,
-        deadline: Callable[[], Deadline],
+        context: ActionContext,
+        params: Params,
         *,
         user: str,
         unit: str,
+        unit_override: UnitOverride | None,
         helpers: tuple[str, ...],
         wrappers: tuple[str, ...],
         servers_on_data: Callable[[], list[Process]],
-        create_supervisor: Callable[[], Supervisor],
     ) -> None:
         self.context = context
         self.host = context.host
         self.log = context.log
-        self._deadline = deadline
         self.user = user
         self.unit = unit
+        self.unit_override = unit_override
         self.helpers = helpers
+        self._params = params
         self._wrappers = wrappers
         self._servers_on_data = servers_on_data
-        self._create_supervisor = create_supervisor
         self._supervisor: Supervisor | None = None
         self._record_path = self._marker(PID_FILE)
 
     @property
-    def deadline(self) -> Deadline:
-        """The current deadline. The sentinel reuses an agent, with a new deadline for each check."""
-        return self._deadline()
-
-    @property
     def supervisor(self) -> Supervisor:
-        """The supervisor, which is loaded when it is first needed."""
+        """The supervisor, which is loaded when it is first needed. Set ``unit_override`` before that."""
         if self._supervisor is None:
-            self._supervisor = self._create_supervisor()
+            from quorate.lib.ocf.supervisors import selection
+
+            self._supervisor = selection.create(
+                self.context, self._params, unit=self.unit, override=self.unit_override, user=self.user, log_dir=LOG_DIR
+            )
         return self._supervisor
+
+    def uses_systemd(self) -> bool:
+        """Return whether a start would go through the systemd unit."""
+        from quorate.lib.ocf.supervisors import selection
+
+        return selection.uses_systemd(self.host, self._params, self.unit)
 
     def best_effort(self, description: str, step: Callable[[], T], share: float = STEP_SHARE) -> T | None:
         """Run *step* for at most *share* of the remaining time. Return its result, or log a failure and return None."""
         results: list[T] = []
         try:
-            self.host.call_with_timeout(lambda: results.append(step()), max(0.05, self.deadline.remaining() * share))
+            timeout = max(0.05, self.context.deadline.remaining() * share)
+            self.host.call_with_timeout(lambda: results.append(step()), timeout)
         except Exception as error:
             from quorate.lib.system import libraries
 
@@ -160,7 +166,7 @@ class Processes:
             return
         address, port = endpoint
         listeners = self.host.listeners(port)
-        # The kernel prefers an exact address to the wildcard.
+        # Prefer the listeners on the exact address to those on the wildcard, as the kernel does.
         owners = {listener.uid for listener in listeners if listener.address == address}
         owners = owners or {listener.uid for listener in listeners if covers(listener.address, address)}
         expected = {0, *processes.user_ids(self.host, record.pid)} if owners else set()
@@ -170,7 +176,10 @@ class Processes:
             )
 
     def explain_timeout(self, unresponsive_since: float) -> tuple[str, bool]:
-        """Return why the service has not answered since that Unix time (or ""), and whether that is only overload."""
+        """Return why the service does not answer, or "" if that is unknown, and whether the cause is overload.
+
+        *unresponsive_since* is the Unix time of the first timeout.
+        """
         from quorate.lib.system.overload import explain_timeout
 
         return explain_timeout(self.host, self.members(), unresponsive_since)
@@ -204,39 +213,12 @@ class Processes:
     def _marker(self, kind: StateFile) -> str:
         return kind.path(self.context.instance)
 
-    def adopt_unit(self) -> Process | None:
-        """Record and return the main process of our unit, if something other than this resource has started it."""
-        main = self.supervisor.find_main(self.deadline.share(0.5))
-        if main:
-            self.adopt(main, f"it is the main process of {self.unit}", markers=(ADOPTED, STARTING))
-        return main
-
-    def is_take_over_pending(self) -> bool:
-        """Return whether a unit was adopted, and :meth:`take_over_if_due` has not succeeded yet."""
-        return self.host.files.exists(self._marker(ADOPTED))
-
-    def take_over_if_due(self, may_change: Callable[[str], bool], *, verify: bool = False) -> None:
-        """Disable systemd's restarts of an adopted unit, once Pacemaker would restart it instead. Never raises.
-
-        verify: Check the unit even if no adoption is recorded.
-        """
-        if verify or self.is_take_over_pending():
-            self.best_effort("taking over the unit", lambda: self._take_over(may_change))
-
-    def _take_over(self, may_change: Callable[[str], bool]) -> None:
-        if not self.supervisor.is_taken_over() and self.supervisor.find_main(self.deadline):
-            self.host.files.write(self._marker(ADOPTED), b"")
-            if not may_change(f"disable Restart= of {self.unit}"):
-                return
-            self.supervisor.take_over(self.deadline)
-        self.host.files.remove(self._marker(ADOPTED))
-
     def is_still_starting(self, main: Process, timeout: float) -> bool:
         """Return whether *main* was adopted, has never been healthy, and is younger than *timeout* seconds."""
         if not self.host.files.exists(self._marker(STARTING)):
             return False
         young = processes.age(self.host, main) < timeout
-        return young and self.supervisor.may_be_starting(self.deadline)
+        return young and self.supervisor.may_be_starting(self.context.deadline)
 
     def mark_started(self) -> None:
         """Record that an adopted unit has passed a health check."""
@@ -246,7 +228,8 @@ class Processes:
     def adopt_external_server(self) -> Process | None:
         """Record and return a server on our data that was started manually or by the init system, if there is one."""
         servers = self._external_servers()
-        # NDB's angel process has the same name as the data node that it supervises.
+        # Skip a server that is the parent of another one, because NDB's angel process has the same name as the data
+        # node that it supervises.
         parents = {server.parent for server in servers}
         server = min((s for s in servers if s.pid not in parents), key=lambda s: s.start, default=None)
         if server:
@@ -262,7 +245,7 @@ class Processes:
                 self.host.files.write(self._marker(kind), b"")
             self.save(PidRecord(process.pid, process.start))
         except OSError as error:
-            # The next action finds the process in the same way.
+            # Only warn, because without a pid file the next action finds and adopts the process again.
             self.log.warning(f"{self.context.action}: {self._record_path} cannot be written: {error.strerror}")
 
     def find_unrecorded_main(self) -> Process | None:
@@ -275,7 +258,8 @@ class Processes:
         """
         record = self.record()
         if pending := self.supervisor.pending_start():
-            # Only a failure makes Pacemaker run the stop that cancels it.
+            # The supervisor has scheduled a start of its own. Report a failure, because only then does Pacemaker run
+            # the stop that cancels that start.
             raise OcfError(ERR_GENERIC, pending)
         remaining = [p for p in self.members() if p.comm not in self.helpers]
         if not remaining:
@@ -297,7 +281,7 @@ class Processes:
         self.log.warning(f"{self.context.instance}: killing it, and closing its connections")
         pids = [process.pid for process in self.members()]
         ss = ["ss", "--tcp", "--all", "--numeric"]
-        # Before the kill, after which the kernel no longer shows who owns a socket.
+        # List the sockets first, because the kernel no longer shows their owner after the kill.
         sockets = self.host.run([*ss, "--processes"], timeout=CUT_OFF_TIMEOUT).out.splitlines()
         for pid in pids:
             self.host.kill(pid, processes.SIGKILL)

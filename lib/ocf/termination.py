@@ -1,4 +1,4 @@
-"""Terminate a service: through its supervisor, then with SIGTERM, and then with SIGKILL."""
+"""Terminate the processes of a service with SIGTERM, and then with SIGKILL."""
 
 from __future__ import annotations
 
@@ -17,56 +17,45 @@ if TYPE_CHECKING:
 GRACEFUL_SHARE = 0.7
 
 
-def terminate_service(
-    processes: Processes, until: Deadline, helpers_in_use: Callable[[], bool], *, kill_at: Deadline | None = None
-) -> None:
-    """Stop the service, with SIGKILL if necessary. Raises OcfError if a process remains at *until*.
+class Termination:
+    """Ends the processes that the supervisor has left running, or does not know.
 
-    kill_at: When to send SIGKILL, instead of after GRACEFUL_SHARE of the time.
+    Attributes:
+        remaining: The processes that the last search has found, including helpers such as epmd.
     """
-    record = processes.record()
-    graceful = kill_at or until.share(GRACEFUL_SHARE)
-    try:
-        processes.supervisor.stop(graceful)
-    except (OcfError, OSError) as error:
-        processes.log.warning(f"{processes.context.action}: sending signals instead: {error}")
-    remaining: list[Process] = []
-    original: set[tuple[int, int]] | None = None
 
-    def find(*, helpers: bool) -> list[Process]:
-        nonlocal original
-        # A process stays ours while it exits, even after it has closed its files or lost its parent.
-        remaining[:] = processes.members(remaining, by_tag=original is None or bool(original))
-        # The service account can create tagged processes forever. Accept new ones only up to the first search
-        # after the original processes have exited, which finds what those have left behind.
-        alive = {(process.pid, process.start) for process in remaining if process.comm not in processes.helpers}
-        original = alive if original is None else original & alive
-        return [process for process in remaining if (process.comm in processes.helpers) == helpers]
+    def __init__(self, processes: Processes) -> None:
+        self.remaining: list[Process] = []
+        self._processes = processes
+        # The pid and start time of the processes from the first search that are still alive.
+        self._original: set[tuple[int, int]] | None = None
 
-    def terminate_unused_helpers() -> None:
-        for helper in remaining:
+    def end_service(self, main: int, deadline: Deadline, *, kill_at: Deadline) -> None:
+        """End all processes but the helpers, beginning with the pid *main*. Raises OcfError if one remains."""
+        share = kill_at.remaining() / deadline.at_most(deadline.length)
+        terminate(self._processes.host, lambda: self._find(helpers=False), main, deadline, share)
+
+    def resume_helpers(self) -> None:
+        """Send SIGCONT to the suspended helpers, so that they can answer whether they are in use."""
+        for helper in self.remaining:
             if helper.stopped:
-                processes.host.kill(helper.pid, SIGCONT)
-        if not helpers_in_use():
-            terminate(
-                processes.host,
-                lambda: find(helpers=True),
-                main=0,
-                deadline=until.share(STEP_SHARE),
-                graceful_share=GRACEFUL_SHARE,
-            )
+                self._processes.host.kill(helper.pid, SIGCONT)
 
-    share = graceful.remaining() / until.at_most(until.length)
-    terminate(
-        processes.host,
-        lambda: find(helpers=False),
-        main=record.pid if record else 0,
-        deadline=until,
-        graceful_share=share,
-    )
-    if remaining:
-        processes.best_effort("terminating helper processes", terminate_unused_helpers)
-    processes.best_effort("resetting the unit", lambda: processes.supervisor.clean_up(processes.deadline))
+    def end_helpers(self, deadline: Deadline) -> None:
+        """End the helpers within a part of the remaining time. Raises OcfError if one remains."""
+        terminate(self._processes.host, lambda: self._find(helpers=True), 0, deadline.share(STEP_SHARE), GRACEFUL_SHARE)
+
+    def _find(self, *, helpers: bool) -> list[Process]:
+        helper_names = self._processes.helpers
+        # The service's account could keep creating processes that have the resource's name in their environment. So
+        # such new processes count only up to the first search after the original processes have exited. That search
+        # finds the children which they have left behind.
+        accepts_new = self._original is None or bool(self._original)
+        # A process stays ours while it exits, even after it has closed its files or lost its parent.
+        self.remaining = self._processes.members(self.remaining, by_tag=accepts_new)
+        alive = {(process.pid, process.start) for process in self.remaining if process.comm not in helper_names}
+        self._original = alive if self._original is None else self._original & alive
+        return [process for process in self.remaining if (process.comm in helper_names) == helpers]
 
 
 def terminate(

@@ -17,7 +17,7 @@ from quorate.lib.ocf.declare import RUN_DIR
 SOCKET = f"{RUN_DIR}/sentinel.sock"
 
 VERSION = 1
-# Bytes. A real record has a few hundred.
+# The maximum size of a watch record in bytes. A real record has a few hundred.
 MAX_SIZE = 65536
 # Suffix of the temporary file of an atomic write, which may remain if /run is full.
 TEMPORARY_SUFFIX = ".new"
@@ -90,7 +90,7 @@ class WatchRecord:
         pid = record.get("pid")
         start = record.get("start")
         parameters = record.get("parameters")
-        # isinstance() would accept a bool as an int.
+        # Compare the type exactly, because isinstance() would accept a bool as an int.
         if type(pid) is not int or not 1 < pid < 1 << 31 or type(start) is not int or not 0 <= start < 1 << 63:
             raise InvalidRecordError("has an invalid pid or start time")
         if not (isinstance(parameters, dict) and all(isinstance(value, str) for value in parameters.values())):

@@ -1,9 +1,9 @@
 """Send test messages through a broker with pika, within a deadline.
 
 A *route* leads from a topic exchange through a fanout exchange to a queue, which takes a message through the broker's
-tables for both kinds of oslo.messaging's exchanges. Both exchanges are auto-delete, and have one binding. So what
-deletes any part of a route deletes the topic exchange in the same transaction, and the next message gets NOT_FOUND.
-If the broker returns a message instead, its tables contradict each other. See ``maybe_auto_delete`` in
+tables for both kinds of oslo.messaging's exchanges. Both exchanges are auto-delete, and have one binding. So deleting
+any part of a route also deletes the topic exchange in the same transaction, and the next message gets NOT_FOUND. If the
+broker returns a message instead, its tables contradict each other. See ``maybe_auto_delete`` in
 https://github.com/rabbitmq/rabbitmq-server/blob/v3.10.8/deps/rabbit/src/rabbit_binding.erl, and for both Mnesia and
 Khepri in https://github.com/rabbitmq/rabbitmq-server/blob/v4.0.5/deps/rabbit/src/rabbit_db_binding.erl.
 """
@@ -24,7 +24,7 @@ from pika import frame, spec
 from pika.channel import Channel
 
 from quorate.lib.probes.pika_adapter import DeadlineConnection
-from quorate.lib.probes.tcp import Connection, HealthCheckError
+from quorate.lib.probes.tcp import HealthCheckError, ProbeConnection
 from quorate.lib.probes.tls import TlsConnection
 from quorate.lib.system.deadline import Deadline
 
@@ -38,7 +38,7 @@ QUEUE_EXPIRY = 120
 # Every virtual host has this exchange, and RabbitMQ refuses to delete it.
 BUILT_IN_EXCHANGE = "amq.topic"
 
-# The callers report each failure once. pika would repeat it at every check.
+# Silence pika's log. The callers report each failure once, whereas pika would repeat it at every check.
 logging.getLogger("pika").propagate = False
 
 
@@ -75,7 +75,7 @@ class Closed(HealthCheckError):
 
     @property
     def is_about_account(self) -> bool:
-        """Whether the broker has refused this account, which says nothing about other clients."""
+        """Whether the broker has refused this account. Other clients may still work."""
         return self.code in (spec.ACCESS_REFUSED, spec.NOT_ALLOWED)
 
 
@@ -98,7 +98,7 @@ class Client:
         self, host: Host, endpoint: tuple[str, int], login: Login, deadline: Deadline, tls: SSLContext | None = None
     ) -> None:
         self._failure: HealthCheckError | None = None
-        self._stream = Connection(host, endpoint, deadline)
+        self._stream = ProbeConnection(host, endpoint, deadline)
         try:
             self._log_in(self._stream if tls is None else TlsConnection(self._stream, tls, endpoint[0]), login)
             self._channel = self._connection.channel()
@@ -132,7 +132,7 @@ class Client:
         method(callback=replies.append)
         self._wait_until(lambda: bool(replies))
 
-    def _log_in(self, stream: Connection | TlsConnection, login: Login) -> None:
+    def _log_in(self, stream: ProbeConnection | TlsConnection, login: Login) -> None:
         parameters = pika.ConnectionParameters(
             virtual_host=login.vhost,
             credentials=pika.PlainCredentials(login.username, login.password),
@@ -156,11 +156,12 @@ class Client:
         self._failure = self._failure or Closed(close.reply_code, close.reply_text, method=method)
 
 
-class Session(Client):
+class AmqpSession(Client):
     """A connection with publisher confirms and a *queue* of its own.
 
-    An exclusive queue is reached through the default exchange, and ends with the session. Any other gets a route, and
-    stays until :meth:`delete_route` or its expiry. A broker that lacks BUILT_IN_EXCHANGE refuses to declare a route.
+    An exclusive queue is reached through the default exchange, and ends with the session. Any other queue gets a route,
+    and stays until :meth:`delete_route` or its expiry. A broker that lacks BUILT_IN_EXCHANGE refuses to declare a
+    route.
 
     After a timeout or :class:`Blocked`, the session can be used again. After any other error it must be closed.
 
@@ -202,12 +203,13 @@ class Session(Client):
         self._connection.add_on_connection_unblocked_callback(self._on_unblocked)
         self._channel.add_callback(self._on_message_lost, [spec.Basic.GetEmpty])
         self._channel.add_on_return_callback(self._on_return)
-        # The first round trip waits for the queue, because its declaration involves the other brokers.
+        # Do not wait for the queue's declaration here, because it involves the other brokers. The first round trip
+        # waits for it.
         self._declare(self._channel)
 
     @property
     def suspects_route(self) -> bool:
-        """Whether the broker has returned the pending message, and the second attempt has not ended."""
+        """Whether the broker has returned the test message as unroutable, and the second attempt has not ended yet."""
         return self._is_returned or self._is_repeated
 
     def round_trip(self, deadline: Deadline) -> None:
@@ -262,7 +264,7 @@ class Session(Client):
             return
         is_quorum = self._type is QueueType.QUORUM
         is_exclusive = self._type is QueueType.EXCLUSIVE
-        # The type is always named, because the virtual host may have another default.
+        # Always name the queue type, because the virtual host may have another default type.
         arguments: dict[str, str | int] = {"x-queue-type": "quorum" if is_quorum else "classic"}
         if is_exclusive:
             channel.queue_declare(self._queue, exclusive=True, arguments=arguments, callback=self._on_declared)
@@ -279,7 +281,7 @@ class Session(Client):
     def _declare_exchanges(self, _reply: object) -> None:
         if not self._channel.is_open:
             return
-        # The topic exchange comes last, so that it exists only if the rest of the route does.
+        # Declare the topic exchange last, so that it exists only if the queue and the fanout exchange exist too.
         fanout = _fanout_exchange(self._queue)
         self._declare_exchange(fanout, "fanout")
         self._channel.queue_bind(self._queue, fanout)
@@ -287,7 +289,8 @@ class Session(Client):
         self._bind_exchanges(self._on_declared)
 
     def _declare_exchange(self, name: str, kind: str) -> None:
-        # A policy's alternate exchange would take an unroutable message. This argument overrides it, and leads nowhere.
+        # A policy's alternate exchange would take an unroutable message. This argument overrides the policy with an
+        # exchange that does not exist.
         self._channel.exchange_declare(name, kind, auto_delete=True, arguments={"alternate-exchange": name})
 
     def _on_declared(self, _reply: object) -> None:
@@ -302,14 +305,15 @@ class Session(Client):
         elif not self._channel.is_open:
             return
         elif not self._is_returned:
-            # A quorum queue need not have the message before it has confirmed it.
+            # Wait for the confirm, because a quorum queue may not deliver the message before that.
             self._channel.basic_get(self._queue, self._on_message, auto_ack=True)
         elif self._is_repeated:
             self._failure = self._failure or Unrouted("The broker confirms messages, but does not route them")
         else:
-            # Routing can see half of a deletion, whereas binding waits for its end. It also completes an interrupted
-            # declaration. It hides no lost table: it changes nothing if the binding's record exists, and if that
-            # table is lost, the queue's binding stays lost.
+            # A message can be returned while a deletion is in progress. Binding again waits until the deletion has
+            # ended, and completes an interrupted declaration. Binding again cannot hide a lost table: if the binding's
+            # record exists, nothing changes, and if the table of bindings is lost, the queue's binding is still
+            # missing.
             self._is_returned = False
             self._is_repeated = True
             self._bind_exchanges(self._on_bound_again)

@@ -5,7 +5,7 @@ dnspython costs ten times a depth-0 monitor's budget to import, and dig needs ``
 
 from __future__ import annotations
 
-from quorate.lib.probes.tcp import Connection, HealthCheckError
+from quorate.lib.probes.tcp import HealthCheckError, ProbeConnection
 from quorate.lib.system.addresses import HOST_NAME_CHARACTERS, format_address
 
 TYPE_CHECKING = False
@@ -45,7 +45,7 @@ def address_records(host: Host, server: tuple[str, int], name: str, deadline: De
     """
     labels = b"".join(bytes([len(label)]) + label for label in name.encode().split(b"."))
     records: dict[str, int] = {}
-    with Connection(host, server, deadline) as connection:
+    with ProbeConnection(host, server, deadline) as connection:
         for kind in _ADDRESS_LENGTHS:
             query = _QUERY_HEADER + labels + bytes([0, 0, kind, 0, 1])
             connection.send(len(query).to_bytes(2, "big") + query)
@@ -86,7 +86,8 @@ def _parse_response(response: bytes, question_end: int, name: str) -> dict[str, 
         if _ADDRESS_LENGTHS.get(kind) == length:
             packed = number(at + 10, length).to_bytes(length, "big")
             address = format_address(packed)
-            # format_address() would turn an IPv4-mapped AAAA record into an A record.
+            # Restore the prefix ::ffff:, because format_address() returns the address of an IPv4-mapped AAAA record as
+            # IPv4.
             records[f"::ffff:{address}" if kind == _AAAA and ":" not in address else address] = ttl
         at += 10 + length
     return records

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from quorate.lib.probes.tcp import Connection, HealthCheckError
+from quorate.lib.probes.tcp import HealthCheckError, ProbeConnection
 from quorate.lib.system.addresses import bracketed, split_port
 
 TYPE_CHECKING = False
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.host import Host
 
-# Bytes of a response that are read at most.
+# The maximum number of bytes that are read of a response's status line, and of the whole response.
 MAX_STATUS_LINE = 4096
 MAX_RESPONSE = 262144
 REDIRECTS = (301, 302, 303, 307, 308)
@@ -69,8 +69,8 @@ def request(
     head = f"{method} {path} HTTP/1.0\r\nHost: {authority}\r\nUser-Agent: quorate-monitor\r\nAccept: */*\r\n"
     if forwarded_https:
         head += "X-Forwarded-Proto: https\r\n"
-    with Connection(host, address, deadline) as connection:
-        stream: Connection | TlsConnection = connection
+    with ProbeConnection(host, address, deadline) as connection:
+        stream: ProbeConnection | TlsConnection = connection
         if tls is not None:
             from quorate.lib.probes import tls as tls_client
 
@@ -89,7 +89,7 @@ def request(
         return Response(status, "", expect in data, data)
 
 
-def _read_until(stream: Connection | TlsConnection, data: bytes, text: bytes) -> bytes:
+def _read_until(stream: ProbeConnection | TlsConnection, data: bytes, text: bytes) -> bytes:
     """Extend *data* until it contains *text* or the response ends."""
     try:
         while text not in data and len(data) < MAX_RESPONSE and not _is_complete(data):

@@ -9,7 +9,7 @@ several times the CPU of a whole monitor. All other code uses PyMySQL, through :
 
 from __future__ import annotations
 
-from quorate.lib.probes.tcp import Connection, HealthCheckError
+from quorate.lib.probes.tcp import HealthCheckError, ProbeConnection
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -65,7 +65,7 @@ def query(
 
     Raises HealthCheckError, or its subclasses SqlError and LoginRefused for an error from the server.
     """
-    with Connection(host, path, deadline) as connection:
+    with ProbeConnection(host, path, deadline) as connection:
         greeting = _packet(connection)
         if greeting[:1] == b"\xff":
             raise parse_error(greeting)
@@ -78,7 +78,7 @@ def query(
         return rows
 
 
-def _login(connection: Connection, greeting: bytes, user: str, password: bytes) -> None:
+def _login(connection: ProbeConnection, greeting: bytes, user: str, password: bytes) -> None:
     proof = b""
     if password:
         from quorate.lib.probes.mysql_auth import greeting_nonce, scramble
@@ -125,7 +125,7 @@ def unsupported_plugin(user: str, plugin: bytes) -> LoginRefused:
     return LoginRefused(UNSUPPORTED_PLUGIN, f"database user {user} has an unsupported authentication plugin ({name})")
 
 
-def _result(connection: Connection) -> list[list[str]]:
+def _result(connection: ProbeConnection) -> list[list[str]]:
     head = _packet(connection)
     if head[0] == ERROR:
         raise parse_error(head)
@@ -174,16 +174,16 @@ def parse_error(packet: bytes) -> SqlError:
     return error_type(code, text[6:] if text[:1] == "#" else text)
 
 
-def _send(connection: Connection, sequence: int, payload: bytes) -> None:
+def _send(connection: ProbeConnection, sequence: int, payload: bytes) -> None:
     connection.send(len(payload).to_bytes(3, "little") + bytes([sequence & 0xFF]) + payload)
 
 
-def _packet_with_sequence(connection: Connection) -> tuple[bytes, int]:
+def _packet_with_sequence(connection: ProbeConnection) -> tuple[bytes, int]:
     head = connection.exactly(4)
     size = int.from_bytes(head[:3], "little")
     payload = connection.exactly(size) if size else b"\xfe"
     return payload, head[3]
 
 
-def _packet(connection: Connection) -> bytes:
+def _packet(connection: ProbeConnection) -> bytes:
     return _packet_with_sequence(connection)[0]

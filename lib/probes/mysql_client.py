@@ -1,7 +1,7 @@
 """Run SQL through PyMySQL within one overall deadline. Only the depth-0 monitor uses :mod:`mysql` instead.
 
 PyMySQL's own timeouts apply to each read, so a server that trickles could hold it forever. It therefore gets our
-:class:`Connection` in place of a socket. That needs no thread, and gives the same errors as every other health check.
+:class:`ProbeConnection` in place of a socket. That needs no thread, and gives the errors of every other health check.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import pymysql
 from pymysql.constants import CLIENT, CR
 
 from quorate.lib.probes import mysql
-from quorate.lib.probes.tcp import Connection, HealthCheckError
+from quorate.lib.probes.tcp import HealthCheckError, ProbeConnection
 from quorate.lib.probes.tls import TlsConnection
 from quorate.lib.system.deadline import Deadline
 
@@ -90,7 +90,7 @@ def session(
         use_unicode=False,
         defer_connect=True,
     )
-    with Connection(host, address, deadline) as connection, client:
+    with ProbeConnection(host, address, deadline) as connection, client:
         socket = _DeadlineSocket(connection)
         if tls:
             client.ctx = _DeadlineTlsContext(tls)
@@ -132,7 +132,8 @@ def _translate(error: Exception, label: str, last_packet: bytes) -> HealthCheckE
     """Return our error for one that PyMySQL raised after it had read *last_packet* from the server at *label*."""
     code = error.args[0] if isinstance(error, pymysql.MySQLError) and error.args else None
     if last_packet[:1] == bytes([mysql.ERROR]):
-        # PyMySQL 1.0 drops six characters of a message that has no SQLSTATE, such as "Too many connections".
+        # Parse the server's error packet here, because PyMySQL 1.0 drops six characters of a message that has no
+        # SQLSTATE, such as "Too many connections".
         from_server = mysql.parse_error(last_packet)
         if from_server.code == code:
             return from_server
@@ -142,16 +143,16 @@ def _translate(error: Exception, label: str, last_packet: bytes) -> HealthCheckE
 
 
 class _DeadlineSocket:
-    """What PyMySQL uses of a socket and of its file. Reads and writes raise HealthCheckError, which it passes on."""
+    """The part of a socket's interface that PyMySQL uses. Reads and writes raise HealthCheckError."""
 
-    def __init__(self, connection: Connection) -> None:
+    def __init__(self, connection: ProbeConnection) -> None:
         self.last_read = b""
         self._connection = connection
-        self._channel: Connection | TlsConnection = connection
+        self._channel: ProbeConnection | TlsConnection = connection
         self._buffer = bytearray()
 
     def start_tls(self, context: ssl.SSLContext) -> None:
-        # Plain text that has arrived early must not pass for encrypted data.
+        # Data that arrived before the TLS handshake must not be mistaken for encrypted data.
         self._buffer.clear()
         self._channel = TlsConnection(self._connection, context)
 
@@ -176,7 +177,7 @@ class _DeadlineSocket:
 
 
 class _DeadlineTlsContext:
-    """What PyMySQL uses of an SSLContext. A real one accepts only real sockets."""
+    """The part of SSLContext's interface that PyMySQL uses. A real SSLContext accepts only real sockets."""
 
     def __init__(self, context: ssl.SSLContext) -> None:
         self._context = context
@@ -186,7 +187,7 @@ class _DeadlineTlsContext:
         return socket
 
 
-# The type stubs allow only real sockets, and lack the methods for authentication.
+# Use PyMySQL's class without its type stubs, which allow only real sockets, and lack the methods for authentication.
 _PyMySqlConnection: Any = pymysql.Connection
 
 
@@ -199,7 +200,7 @@ class _Session(_PyMySqlConnection):  # type: ignore[misc]
 
 
 class _UnixSocketSession(_Session):
-    """Accepts the same accounts as the depth-0 monitor."""
+    """A PyMySQL connection over a UNIX socket, which accepts the same accounts as the depth-0 monitor's probe."""
 
     # PyMySQL sets this only for a UNIX socket that it opens itself. With it, caching_sha2_password needs no RSA key.
     _secure = True

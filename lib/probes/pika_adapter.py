@@ -12,7 +12,7 @@ from typing import NoReturn
 import pika.connection
 from pika import spec
 
-from quorate.lib.probes.tcp import Connection, HealthCheckError
+from quorate.lib.probes.tcp import HealthCheckError, ProbeConnection
 from quorate.lib.probes.tls import TlsConnection
 
 
@@ -25,7 +25,7 @@ class DeadlineConnection(pika.connection.Connection):
         has_ended: Whether either side has closed the connection, or the broker has violated the protocol.
     """
 
-    def __init__(self, stream: Connection | TlsConnection, parameters: pika.ConnectionParameters) -> None:
+    def __init__(self, stream: ProbeConnection | TlsConnection, parameters: pika.ConnectionParameters) -> None:
         self.has_ended = False
         self._stream = stream
         self._output = b""
@@ -58,7 +58,8 @@ class DeadlineConnection(pika.connection.Connection):
         self._on_stream_connected()
 
     def _adapter_emit_data(self, data: bytes) -> None:
-        # With a write for each frame, Nagle's algorithm and delayed ACKs would add 40 ms to each message.
+        # Collect the frames and send them together. With one write for each frame, Nagle's algorithm and delayed ACKs
+        # would add 40 ms to each message.
         self._output += data
 
     def _adapter_disconnect_stream(self) -> None:

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from quorate.lib.system.host import Host, Socket
 
 
-# Local resource shortages, which do not indicate a failure of the service.
+# These errors mean that this process lacks resources, not that the service has failed.
 LOCAL_ERRORS = (errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.EADDRNOTAVAIL)
 _SHUT_WR = 1
 
@@ -46,10 +46,10 @@ class TlsVerificationError(HealthCheckError):
 
 
 class WrongParameterError(HealthCheckError):
-    """The service works, but a parameter of the check does not fit it. The message names that parameter."""
+    """The service works, but a parameter of the health check is wrong. The message names that parameter."""
 
 
-class Connection:
+class ProbeConnection:
     """A connected socket whose operations share one deadline. They raise HealthCheckError."""
 
     __slots__ = ("_socket", "deadline", "label")
@@ -66,7 +66,7 @@ class Connection:
                 ) from None
             raise NotConnectedError(self.label, error) from None
 
-    def __enter__(self) -> Connection:
+    def __enter__(self) -> ProbeConnection:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -110,7 +110,7 @@ class Connection:
         return data
 
     def _failed(self, error: OSError) -> HealthCheckError:
-        # These are different classes before Python 3.10.
+        # socket.timeout and TimeoutError are different classes before Python 3.10.
         if isinstance(error, TimeoutError):
             return HealthCheckError(
                 f"{self.label} accepted the connection but did not answer within {self.deadline.length:.1f} s",
@@ -127,7 +127,7 @@ START = 10
 
 def amqp_start(host: Host, address: tuple[str, int], deadline: Deadline) -> None:
     """Send the AMQP 0-9-1 protocol header and verify that the broker replies with Connection.Start."""
-    with Connection(host, address, deadline) as connection:
+    with ProbeConnection(host, address, deadline) as connection:
         connection.send(AMQP_HEADER)
         frame = connection.exactly(11)
         class_id = int.from_bytes(frame[7:9], "big")

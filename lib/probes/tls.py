@@ -1,4 +1,4 @@
-"""TLS on top of an open Connection, with the same deadline.
+"""TLS on top of an open ProbeConnection, with the same deadline.
 
 This is a separate module because importing ``ssl`` costs as much as all other imports of a monitor together.
 """
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import TypeVar
 
-    from quorate.lib.probes.tcp import Connection
+    from quorate.lib.probes.tcp import ProbeConnection
 
     _Result = TypeVar("_Result")
 
@@ -54,15 +54,34 @@ def load_identity(context: ssl.SSLContext, certificate: str, key: str) -> None:
 
 
 class TlsConnection:
-    """Upgrades *connection* to TLS using *context*. Raises TlsVerificationError if the handshake fails."""
+    """Upgrades *connection* to TLS using *context*. Raises TlsVerificationError if the handshake fails.
 
-    def __init__(self, connection: Connection, context: ssl.SSLContext, server_name: str = "") -> None:
+    With the :attr:`session` of an earlier connection, the server need not send its certificate or sign anything.
+    """
+
+    def __init__(
+        self,
+        connection: ProbeConnection,
+        context: ssl.SSLContext,
+        server_name: str = "",
+        session: ssl.SSLSession | None = None,
+    ) -> None:
         self.label = connection.label
         self._connection = connection
         self._incoming = ssl.MemoryBIO()
         self._outgoing = ssl.MemoryBIO()
-        self._channel = context.wrap_bio(self._incoming, self._outgoing, server_hostname=server_name or None)
+        self._channel = context.wrap_bio(
+            self._incoming, self._outgoing, server_hostname=server_name or None, session=session
+        )
         self._until_done(self._channel.do_handshake)
+
+    @property
+    def session(self) -> ssl.SSLSession | None:
+        """The TLS session, with which a later connection that has the same context can skip the full handshake.
+
+        With TLS 1.3, the session is available only after the server's first data has arrived.
+        """
+        return self._channel.session
 
     def send(self, data: bytes) -> None:
         self._until_done(lambda: self._channel.write(data))

@@ -3,7 +3,8 @@
 import sys
 
 
-# This has no module of its own, because each module adds half a percent to the cost of a depth-0 monitor.
+# This function has no module of its own, because each further module adds half a percent to the CPU time of a depth-0
+# monitor.
 def enable_site_packages() -> None:
     """Append the libraries of Debian, and of a Python built from source, to ``sys.path``. ``python3 -S`` omits them.
 

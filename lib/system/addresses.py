@@ -102,7 +102,7 @@ def lookup(host: str) -> list[str]:
         return [address]
     if not host.isascii() or "\0" in host:
         raise OSError(errno.EINVAL, "invalid address")
-    # With bytes, getaddrinfo does not import the IDNA codec.
+    # Pass the name as bytes, so that getaddrinfo does not import the IDNA codec.
     results = _socket.getaddrinfo(host.encode(), None, 0, _socket.SOCK_STREAM)
     return sorted(dict.fromkeys(str(result[4][0]) for result in results), key=is_ipv6)
 

@@ -46,7 +46,8 @@ class ClusterAttributes:
         self._attrd("-n", name, "-U", value, "--private", "-d", "0")
 
     def clear(self, name: str) -> None:
-        # The first request for a name decides whether the attribute is private, even if it is a deletion.
+        # Pass --private for a deletion too, because the first request for a name decides whether the attribute is
+        # private.
         self._attrd("-n", name, "-D", "--private")
 
     def all(self, name: str) -> dict[str, str]:

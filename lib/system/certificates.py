@@ -11,14 +11,15 @@ if TYPE_CHECKING:
 
 
 def read_expiry(host: Host, path: str, *, is_ca: bool) -> float:
-    """Return the Unix time at which the file *path* becomes useless. *is_ca* means that it has trusted CAs.
+    """Return the Unix time at which the certificate file *path* expires. *is_ca* marks a file of trusted CAs.
 
     Raises:
-        OSError: It cannot be read.
-        ValueError: It has no certificate, or a malformed one.
+        OSError: The file cannot be read.
+        ValueError: The file has no certificate, or a malformed one.
     """
     times = expiry_times(host.files.read_secret(path))
-    # A chain needs all its certificates. A file of trusted CAs may keep old ones.
+    # A chain expires as soon as any of its certificates does. A file of trusted CAs works until its last certificate
+    # expires.
     return max(times) if is_ca else min(times)
 
 
@@ -26,10 +27,11 @@ def expiry_times(pem: bytes) -> list[float]:
     """Return the Unix time at which each certificate in *pem* expires.
 
     Raises:
-        ValueError: One is malformed.
+        ValueError: A certificate is malformed.
         ModuleNotFoundError: The library cryptography is not installed.
     """
-    # The doctor also runs on nodes that have no libraries yet, and a sentinel without TLS need not load this one.
+    # Import cryptography only here. The doctor also runs on nodes that have no libraries yet, and a sentinel without
+    # TLS does not need this library.
     from cryptography import x509  # noqa: PLC0415
 
     times = []

@@ -30,7 +30,7 @@ def fencing_enabled(cib: Element) -> bool:
 
 
 def accepts_new_property_names(dc_version: str) -> bool:
-    """Return whether a DC reads the names of Pacemaker 3.0.2. That is assumed unless *dc_version* is an older one."""
+    """Return whether a DC reads the names of Pacemaker 3.0.2. True unless *dc_version* is known to be older."""
     version = re.match(r"(\d{1,4})\.(\d{1,4})\.(\d{1,4})", dc_version)
     return version is None or tuple(map(int, version.groups())) >= (3, 0, 2)
 

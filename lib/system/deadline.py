@@ -4,6 +4,8 @@ from __future__ import annotations
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from quorate.lib.system.host import Clock
 
 # Finish early by this fraction of the timeout, up to MAX_MARGIN seconds. Pacemaker's timer starts before the
@@ -31,6 +33,10 @@ class Deadline:
         """Seconds left, never negative."""
         return max(0.0, self.end - self.clock.monotonic())
 
+    def elapsed(self) -> float:
+        """Seconds since the deadline was created, but at most its length."""
+        return self.length - self.remaining()
+
     def passed(self) -> bool:
         return self.clock.monotonic() >= self.end
 
@@ -45,3 +51,18 @@ class Deadline:
     def at_most(self, seconds: float) -> float:
         """Limit *seconds* to the remaining time, but return at least 10 ms so that a socket call can be attempted."""
         return max(0.01, min(seconds, self.remaining()))
+
+    def polls(self, interval: float) -> Iterator[None]:
+        """Yield at once, then after each pause of *interval* seconds, and for the last time at the deadline.
+
+        This is how to wait for a condition. The code after the loop handles the timeout::
+
+            for _ in deadline.polls(0.2):
+                if is_ready():
+                    return
+            raise OcfError(ERR_GENERIC, "The service is not ready")
+        """
+        yield
+        while not self.passed():
+            self.clock.sleep(self.at_most(interval))
+            yield

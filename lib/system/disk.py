@@ -10,7 +10,7 @@ import time
 
 # Seconds after which a write that has not finished shows a hung disk, not a slow one.
 HUNG_AFTER = 3.0
-# Shortages of this process, which say nothing about the disk.
+# These errors mean that this process lacks resources, not that the disk has failed.
 LOCAL_ERRORS = (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
 
 
@@ -25,8 +25,8 @@ class DiskProblem(Exception):
 class DiskProbe:
     """Writes and syncs one byte in a file without a name, so that *directory* itself does not change.
 
-    No signal can end such a write, so it runs in a thread, and no second one begins until it has returned. The process
-    cannot exit before that either.
+    No signal can interrupt a write to a hung disk, so the write runs in a thread. Until that write returns, no other
+    write begins, and the process cannot exit.
     """
 
     def __init__(self, directory: str) -> None:

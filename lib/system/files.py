@@ -26,7 +26,7 @@ MAX_ENTRIES = 500_000
 MAX_DEPTH = 16
 # Free bytes below which a file system counts as full. Some refuse writes before their last block is used.
 FULL_BELOW = 256 * 1024
-# The same for inodes, of which temporary files keep taking and freeing a few.
+# Free inodes below which a file system counts as full. Temporary files keep taking and freeing a few.
 FEWEST_INODES = 5
 
 
@@ -169,7 +169,7 @@ class RealFiles:
             usage = os.statvfs(resolved.fd)
         used = (usage.f_blocks - usage.f_bfree) * usage.f_frsize
         usable = used + max(0, usage.f_bavail * usage.f_frsize - reserved)
-        # A file system without such a limit reports a total of 0.
+        # A file system without a size limit reports a total of 0.
         space = used / usable if usable else 0.0
         inodes = 1 - usage.f_favail / usage.f_files if usage.f_files else 0.0
         return max(space, inodes)
@@ -179,7 +179,7 @@ class RealFiles:
             usage = os.statvfs(resolved.fd)
         if usage.f_flag & os.ST_RDONLY:
             return "is read-only"
-        # A file system without such a limit reports a total of 0.
+        # A file system without a limit on blocks or inodes reports a total of 0 for them.
         if usage.f_blocks and usage.f_bavail * usage.f_frsize < FULL_BELOW:
             return "is full"
         return "has no free inodes" if usage.f_files and usage.f_favail < FEWEST_INODES else ""
@@ -217,7 +217,8 @@ class RealFiles:
 
         try:
             with resolve(f"{directory}/") as top:
-                # A user's link to / must not make an action scan the whole host.
+                # Scan only a directory to which the users who control its path can write. Otherwise a user's link to /
+                # could make an action scan the whole host.
                 top.require_access(os.W_OK)
                 return scan(top, 0)
         except (FileNotFoundError, NotADirectoryError):
@@ -237,7 +238,8 @@ def open_log(path: str, *, create: bool = False) -> int:
             finally:
                 os.close(fd)
     with resolve(path) as file:
-        # Root may direct a log to /dev/null or to a terminal.
+        # Require a regular file only if another user controls the path. Root may direct a log to /dev/null or to a
+        # terminal.
         if file.controllers or not is_trusted(file.status.st_uid):
             file.require_file(os.W_OK)
         return os.open(file.alias, flags)
@@ -302,9 +304,10 @@ def _writable_parent(path: str) -> Resolved:
 
 
 def _inherited_access(directory: os.stat_result, mode: int, access: int = os.R_OK) -> tuple[int, int, int]:
-    """The uid, gid and mode that give *access* to whoever can replace a file in *directory*.
+    """Return the uid, gid and mode that give *access* to the accounts that can replace a file in *directory*.
 
-    Without that, a file of ours could not be told from a secret of root's that was renamed, and would be refused.
+    Without that access, a later read would refuse the new file, because the file would look like a secret of root that
+    one of those accounts has renamed.
     """
     if not is_trusted(directory.st_uid):
         return directory.st_uid, directory.st_gid, mode

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from subprocess import Popen
     from typing import Protocol, TypedDict
 
-    from quorate.lib.system.listeners import Listener
+    from quorate.lib.system.listeners import ListeningSocket
 
     class Socket(Protocol):
         def settimeout(self, value: float | None, /) -> None: ...
@@ -43,7 +43,7 @@ if TYPE_CHECKING:
         """
 
         def read(self, path: str) -> bytes:
-            """Read a regular file of at most 4 MiB. Whoever can replace it must be able to read it."""
+            """Read a regular file of at most 4 MiB. Each account that can replace it must be able to read it."""
 
         def read_secret(self, path: str) -> bytes:
             """Like ``read``, but accept a root-only file in a service user's directory. Never quote the content."""
@@ -54,7 +54,7 @@ if TYPE_CHECKING:
         def write(self, path: str, data: bytes, mode: int = 0o600, *, user: str = "") -> None:
             """Replace *path* atomically with a file owned by *user*. A link at *path* is replaced, not followed.
 
-            Without *user*, the file belongs to the directory's owner, and whoever can replace it can read it.
+            Without *user*, the file belongs to the directory's owner, and each account that can replace it can read it.
             """
 
         def remove(self, path: str) -> None:
@@ -158,7 +158,7 @@ if TYPE_CHECKING:
         def file_id(self, path: str) -> str:
             """Return device and inode of *path* in the format of ``/proc/locks``, or "" if it is inaccessible."""
 
-        def listeners(self, port: int) -> list[Listener]:
+        def listeners(self, port: int) -> list[ListeningSocket]:
             """Return the TCP sockets that listen on *port*."""
 
         def nftables_snapshot(self, table: str) -> bytes:
@@ -295,7 +295,7 @@ class RealHost:
         from quorate.lib.system.limits import raise_limits
 
         raise_limits()
-        # Popen changes directory while it is still root.
+        # Resolve the working directory safely first, because Popen changes into it before it drops root's privileges.
         with resolve(f"{cwd}/") as directory, open(open_log(log, create=True), "ab") as sink:
             os.set_blocking(sink.fileno(), True)
             process = subprocess.Popen(
@@ -349,7 +349,7 @@ class RealHost:
             return ""
         return f"{os.major(status.st_dev):02x}:{os.minor(status.st_dev):02x}:{status.st_ino}"
 
-    def listeners(self, port: int) -> list[Listener]:
+    def listeners(self, port: int) -> list[ListeningSocket]:
         from quorate.lib.system.listeners import query
 
         return query(port)
@@ -381,7 +381,8 @@ class RealHost:
 
     def connect(self, address: str | tuple[str, int], timeout: float) -> Socket:
         if isinstance(address, str):
-            # HAProxy creates its admin socket as root, in a directory of its own account.
+            # Trust an entry that root owns, because HAProxy creates its admin socket as root, in a directory of
+            # HAProxy's own account.
             with resolve(address, trust_root_entries=True) as server:
                 # The server sees root's credentials, so a link must not lead to another user's server.
                 server.require_ownership()

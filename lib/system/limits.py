@@ -5,7 +5,8 @@ from __future__ import annotations
 import resource
 from contextlib import suppress
 
-# The highest LimitNOFILE in Debian's units for these services. Erlang allocates memory in proportion to the limit.
+# The highest LimitNOFILE in Debian's units for the services that the agents run. No higher value is used, because
+# Erlang allocates memory in proportion to the limit.
 OPEN_FILES = 65536
 
 

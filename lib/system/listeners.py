@@ -20,7 +20,7 @@ REQUEST_SIZE = 56
 REPLY_SIZE = 72
 
 
-class Listener:
+class ListeningSocket:
     """A listening socket: its numeric address, the user who created it, and its inode."""
 
     __slots__ = ("address", "inode", "uid")
@@ -31,7 +31,7 @@ class Listener:
         self.inode = inode
 
 
-def query(port: int) -> list[Listener]:
+def query(port: int) -> list[ListeningSocket]:
     """Return the listeners on *port*, or none if the kernel cannot tell. A dual-stack socket is listed per family."""
     listeners = []
     for family in (_socket.AF_INET, _socket.AF_INET6):
@@ -43,9 +43,9 @@ def query(port: int) -> list[Listener]:
             address = format_address(reply[8:12] if family == _socket.AF_INET else reply[8:24])
             uid = _number(reply[64:68])
             inode = _number(reply[68:72])
-            listeners.append(Listener(address, uid, inode))
+            listeners.append(ListeningSocket(address, uid, inode))
             if address == ANY_IPV6 and not _is_ipv6_only(reply[REPLY_SIZE:]):
-                listeners.append(Listener(ANY_IPV4, uid, inode))
+                listeners.append(ListeningSocket(ANY_IPV4, uid, inode))
     return listeners
 
 

@@ -19,7 +19,8 @@ ACKNOWLEDGED_REQUEST = 0x5
 DUMP_REQUEST = 0x301
 # NFTA_TABLE_NAME and NFTA_RULE_TABLE have the same number.
 TABLE_ATTRIBUTE = 1
-# struct nlmsghdr and struct nfgenmsg. The latter has a counter that changes with any table.
+# The size of struct nlmsghdr and struct nfgenmsg. These headers are skipped, because nfgenmsg has a counter that
+# changes whenever any table changes.
 HEADERS_SIZE = 20
 
 

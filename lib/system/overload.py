@@ -1,6 +1,7 @@
 """Distinguish an overloaded database, broker or proxy from a hung one. Both let a health check time out.
 
-A hung one stalls its peers or its node, so it cannot get the grace period of the OpenStack services.
+A hung instance stalls its peers or its node, so it must be restarted without the grace period that OpenStack services
+get.
 
 Restarting an overloaded instance would move its clients to the others, which then fail in the same way. The
 evidence comes from the service's own threads. The load average is not used, because it also counts the threads that
@@ -20,18 +21,18 @@ if TYPE_CHECKING:
     from quorate.lib.system.host import Host
     from quorate.lib.system.process import Process
 
-# The CPU demand from which a service counts as overloaded.
+# The CPU demand, in cores, from which a service counts as overloaded.
 OVERLOAD_CORES = 0.5
 # The host has no CPU to spare if some thread waited for one during this percentage of the last 10 s. On a kernel
 # without pressure stall information, the limit is a number of runnable threads per CPU.
 SATURATED_PRESSURE, SATURATED_THREADS = 80.0, 4
 # Seconds over which the demand is measured. The sentinel discards a check that overruns by half a second.
 CPU_SAMPLE_TIME = 0.25
-# The CPU demand below which a service is waiting, and the seconds over which that is measured.
+# A service whose CPU demand stays below this many cores counts as idle. The demand is measured over this many seconds.
 IDLE_CORES, IDLE_SAMPLE_TIME = 0.01, 2.0
 # Seconds after which an unresponsive service is restarted even if it is busy: it may be in an endless loop.
 OVERLOAD_TIMEOUT = 600.0
-# Seconds without a timeout that end a series of timeouts.
+# A series of health check timeouts ends after this many seconds without a timeout.
 SERIES_GAP = 60.0
 
 
@@ -47,7 +48,7 @@ def record_timeout(host: Host, path: str) -> float:
     try:
         host.files.write(path, b"%.3f %.3f" % (first, now))
     except OSError:
-        # The next timeout then starts a new series.
+        # If the time cannot be recorded, the next timeout starts a new series.
         pass
     return first
 
@@ -82,12 +83,12 @@ def explain_timeout(host: Host, processes: Sequence[Process], unresponsive_since
 
 
 def is_busy(host: Host, processes: Sequence[Process]) -> bool:
-    """Return whether *processes* themselves want OVERLOAD_CORES during IDLE_SAMPLE_TIME, whatever the host's load."""
+    """Return whether the CPU demand of *processes* reaches OVERLOAD_CORES during IDLE_SAMPLE_TIME."""
     return (_sample(host, processes, IDLE_SAMPLE_TIME)[0] or 0.0) >= OVERLOAD_CORES
 
 
 def is_idle(host: Host, processes: Sequence[Process]) -> bool:
-    """Return whether *processes* want almost no CPU time during IDLE_SAMPLE_TIME, although the host has some."""
+    """Return whether *processes* need almost no CPU during IDLE_SAMPLE_TIME, although the host has CPU to spare."""
     if _is_host_saturated(host):
         return False
     cores, _ = _sample(host, processes, IDLE_SAMPLE_TIME)

@@ -106,7 +106,8 @@ def members(
             pids.update(session)
     unidentified = {process.pid for process in everything} - pids if by_tag else set()
     for pid in unidentified:
-        # Credentials first: reading the environment of a hostile process can block indefinitely.
+        # Check the process's user ids before its environment, because reading the environment of a hostile process can
+        # block indefinitely.
         if runs_as(host, pid, (uid,)) and claimed_instance(host, pid) == instance and in_our_pid_namespace(host, pid):
             pids.add(pid)
     while children := {process.pid for process in everything if process.parent in pids} - pids:

@@ -146,7 +146,7 @@ def is_trusted(uid: int) -> bool:
 
 
 def shared_writer(directory: os.stat_result) -> Principal | None:
-    """Who, apart from its owner, can replace any entry of *directory*."""
+    """Return the accounts, apart from the owner, that can replace any entry of *directory*."""
     if directory.st_mode & stat.S_ISVTX:
         return None
     if directory.st_mode & stat.S_IWOTH:
@@ -157,13 +157,14 @@ def shared_writer(directory: os.stat_result) -> Principal | None:
 
 
 def _entry_controllers(parent: os.stat_result, entry: os.stat_result, last: bool, trust_root: bool) -> set[Principal]:
-    """Who may have put *entry* into the directory *parent* in order to gain access through it."""
+    """Return the accounts that could have put *entry* into the directory *parent* to gain access through it."""
     owner = set() if is_trusted(parent.st_uid) else {(parent.st_uid, UNSET)}
     if not owner and not parent.st_mode & (stat.S_IWGRP | stat.S_IWOTH):
         return set()
     privileged = is_trusted(entry.st_uid)
     if stat.S_ISDIR(entry.st_mode):
-        # Moving a directory to another parent needs write access to it, so only siblings can be exchanged.
+        # Only the parent's owner can have put a directory here, by exchanging it with a sibling. Moving a directory in
+        # from another parent needs write access to the moved directory.
         return owner if privileged and not trust_root else set()
     if stat.S_ISLNK(entry.st_mode) and not privileged:
         return owner | {(entry.st_uid, UNSET)}
@@ -173,7 +174,8 @@ def _entry_controllers(parent: os.stat_result, entry: os.stat_result, last: bool
         return (owner | {shared}) if shared else (owner or {(UNSET, UNSET)})
     if privileged and trust_root:
         return set()
-    # Root's links to directories are followed in shared directories: Ubuntu's /var/log is group-writable.
+    # In a directory that several accounts can write to, trust root's links except as the last component of the path.
+    # Ubuntu's /var/log is such a group-writable directory.
     return owner | {shared} if shared and privileged and last else owner
 
 

@@ -20,7 +20,7 @@ from quorate.lib.system.ownership import open_files
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection
+    from collections.abc import Collection
     from typing import Protocol
 
     from quorate.lib.system.host import Host, Result
@@ -37,7 +37,7 @@ REMOVAL_ATTEMPTS = 5
 BUSY = (4, TIMED_OUT)
 # Seconds allowed for removing rules even after the action's deadline.
 MIN_REMOVAL_TIMEOUT = 6.0
-POLL_INTERVAL = 0.05
+DRAIN_POLL_INTERVAL = 0.05
 TABLES = ("/proc/net/tcp", "/proc/net/tcp6")
 ESTABLISHED = "01"
 
@@ -90,7 +90,7 @@ class PortBlock:
         rule += ["-m", "time", "--datestop", time.strftime("%Y-%m-%dT%H:%M:%S", expiry)]
         rule += ["-m", "comment", "--comment", self._comment, "-j", "REJECT", "--reject-with", "tcp-reset"]
         result = self._run(program, ["-I", *rule], deadline)
-        # A command that timed out may have inserted the rule.
+        # Remember the rule even if the command timed out, because it may have inserted the rule.
         if result.rc in (0, TIMED_OUT):
             self._inserted.setdefault(program, []).append(rule)
         if result.rc != 0:
@@ -113,25 +113,16 @@ class PortBlock:
     def _remove_rules(self, program: str, deadline: Deadline) -> bool:
         """Return false if the tables were locked and the removal must be repeated."""
         listing = self._run(program, ["-S", "INPUT"], deadline)
-        # iptables cannot list a chain that contains native nftables rules.
+        # If the listing fails, remove the rules that this action has inserted. iptables cannot list a chain that
+        # contains native nftables rules.
         rules = rules_with_comment(listing.out, self._comment) if listing.rc == 0 else self._inserted.get(program, [])
         results = [listing]
         for rule in rules:
             results.append(self._run(program, ["-D", *rule], deadline))
         return all(result.rc not in BUSY for result in results)
 
-    def drain(self, deadline: Deadline, close_idle: Callable[[Deadline], None] | None = None) -> int:
-        """Wait for the connections to the blocked addresses to close. Return how many remain at the deadline.
-
-        *close_idle* is called repeatedly meanwhile.
-        """
-        while (connected := self._connected()) and not deadline.passed():
-            if close_idle:
-                close_idle(deadline)
-            self._host.clock.sleep(POLL_INTERVAL)
-        return connected
-
-    def _connected(self) -> int:
+    def open_connections(self) -> int:
+        """Return the number of established connections to the blocked addresses."""
         return established(read_tables(self._host), self._port, self._addresses)
 
     def _run(self, program: str, arguments: list[str], deadline: Deadline) -> Result:

@@ -51,7 +51,7 @@ class Process:
 
     @property
     def stopped(self) -> bool:
-        """Whether it is suspended by SIGSTOP or a debugger. The kernel still accepts connections for it."""
+        """Whether the process is suspended by SIGSTOP or a debugger. The kernel still accepts connections for it."""
         return self.state in "Tt"
 
 
@@ -138,7 +138,8 @@ def user_ids(host: Host, pid: int) -> set[int]:
         status = host.files.read(f"/proc/{pid}/status")
     except (FileNotFoundError, ProcessLookupError):
         return set()
-    # The kernel escapes newlines in the process name, but no other line separator.
+    # Find the line by its preceding newline. The kernel escapes newlines in the process name, but no other line
+    # separator.
     return {int(field) for field in status.partition(b"\nUid:")[2].partition(b"\n")[0].split()}
 
 

@@ -48,7 +48,7 @@ class PciDevice:
         return [PciDevice(self._files, address) for address in addresses if address]
 
     def bind(self, driver: str, previous: str) -> None:
-        """Move the device from the driver *previous*, or "", to *driver*, which may reject it without an error.
+        """Move the device from the driver *previous*, or "", to *driver*, which may reject the device without an error.
 
         Raises:
             OSError: ENODEV if *previous* no longer has the device, which is then not taken from its new driver.
@@ -63,7 +63,8 @@ class PciDevice:
         driver = self.linked("driver")
         if not driver:
             return ""
-        # Variants such as mlx5_vfio_pci count too. They enable the device while a process has it open.
+        # Variants of the VFIO driver, such as mlx5_vfio_pci, count too. Such a driver enables the device while a
+        # process has it open.
         if "vfio" in driver:
             return "" if self.read("enable") == "0" else "is open through VFIO"
         if not self._files.exists(f"{self.path}/net"):

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
 RUNTIME_UNIT_DIR = "/run/systemd/system"
-# Seconds. systemd does not respond while it reloads its configuration.
+# Seconds for a query of systemd, which does not respond while it reloads its configuration.
 QUERY_TIMEOUT = 15.0
 ENVIRONMENT = {"PATH": BASE_PATH, "LANG": "C.UTF-8"}
 NAME_CHARACTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789:_.@-"
@@ -45,7 +45,7 @@ def systemctl(host: Host, timeout: float, *arguments: str) -> str:
     """Run systemctl for at most *timeout* seconds and return its output. Raises OcfError(ERR_GENERIC)."""
     result = host.run(["systemctl", "--no-ask-password", *arguments], timeout=timeout, env=ENVIRONMENT)
     if result.rc:
-        # Any further lines only refer to 'systemctl status'.
+        # Report only the first line of systemctl's error. Any further lines only refer to 'systemctl status'.
         cause = result.err.strip().partition("\n")[0] or result.last_line()
         raise OcfError(ERR_GENERIC, f"systemctl {arguments[0]} failed: {cause}")
     return result.out

@@ -38,8 +38,18 @@ class Supervisor:
         """Return the main process if the supervisor is running the service, whoever asked it to."""
         return None
 
+    def is_active(self) -> bool:
+        """Return whether the service had completed its startup when its main process was last looked up."""
+        return False
+
+    def mark_foreign(self) -> None:
+        """Record that the main process belongs to another resource, so that :meth:`stop` leaves it alone."""
+
     def require_available(self) -> None:
-        """Raise OcfError if :meth:`find_main` saw another resource's service in the place of ours."""
+        """Raise OcfError if the supervisor is running another resource's service instead of ours.
+
+        See :meth:`mark_foreign`.
+        """
 
     def is_idle(self) -> bool:
         """Return whether :meth:`find_main` saw nothing that :meth:`stop` would have to end or cancel."""
@@ -66,6 +76,10 @@ class Supervisor:
 
     def hand_back(self, deadline: Deadline) -> None:
         """Undo :meth:`take_over` for a server that keeps running although no resource uses it."""
+
+    def prepare_stop(self, deadline: Deadline) -> Process | None:
+        """Return the main process without waiting for a pending start. Call this before :meth:`stop`."""
+        return None
 
     def stop(self, deadline: Deadline) -> None:
         """Cancel any pending start, ask the service to shut down, and wait for that. Processes may remain."""

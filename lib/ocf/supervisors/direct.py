@@ -8,7 +8,7 @@ from quorate.lib.system.process import BASE_PATH, TAG
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.lib.ocf.agent import Context
+    from quorate.lib.ocf.agent import ActionContext
     from quorate.lib.ocf.declare import Command
     from quorate.lib.system.deadline import Deadline
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 class DirectSupervisor(Supervisor):
     """Spawns the service with raised resource limits, and appends its output to the file *output_path*."""
 
-    def __init__(self, context: Context, output_path: str) -> None:
+    def __init__(self, context: ActionContext, output_path: str) -> None:
         self._host = context.host
         self._instance = context.instance
         self._output_path = output_path

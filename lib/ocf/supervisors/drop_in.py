@@ -56,13 +56,15 @@ def render(override: UnitOverride | None, settings: dict[str, str], user: str, c
         return COMMON
     lines = [
         f"EnvironmentFile=-{command_path}",
-        # '+' runs this as root. systemd reads environment files again for each command.
+        # The prefix '+' runs this command as root. Its change to the command file takes effect, because systemd reads
+        # environment files again for each command.
         f"ExecStartPre=+/bin/sh -c '{_EXPIRE}' {command_path}",
         "ExecStart=",
         f"ExecStart=/bin/sh -c '{_RUN}' sh {settings.get('ExecStart', '').lstrip('-:+!')}",
-        # A stop command such as 'rabbitmqctl stop' blocks on a hung server, and does not know the agent's options.
+        # Clear the unit's own stop command. A command such as 'rabbitmqctl stop' blocks on a hung server, and does not
+        # know the agent's options.
         "ExecStop=",
-        # The server needs its child processes while it shuts down.
+        # Send SIGTERM only to the main process, because the server needs its child processes while it shuts down.
         "KillMode=mixed",
     ]
     if user != (settings.get("User") or "root"):

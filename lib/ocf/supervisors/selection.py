@@ -11,14 +11,11 @@ from quorate.lib.system.systemd import is_booted, is_service_name
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from quorate.lib.ocf.agent import Context
+    from quorate.lib.ocf.agent import ActionContext
     from quorate.lib.ocf.declare import UnitOverride
     from quorate.lib.ocf.params import Params
     from quorate.lib.ocf.supervisors.base import Supervisor
     from quorate.lib.system.host import Host
-    from quorate.lib.system.process import Process
 
 
 def uses_systemd(host: Host, params: Params, unit: str) -> bool:
@@ -36,18 +33,11 @@ def validate(host: Host, params: Params, unit: str) -> None:
 
 
 def create(
-    context: Context,
-    params: Params,
-    *,
-    unit: str,
-    override: UnitOverride | None,
-    user: str,
-    is_ours: Callable[[Process, bool], bool],
-    log_dir: str,
+    context: ActionContext, params: Params, *, unit: str, override: UnitOverride | None, user: str, log_dir: str
 ) -> Supervisor:
     """Return a SystemdSupervisor, which describes the arguments, or a DirectSupervisor that writes to *log_dir*."""
     if not uses_systemd(context.host, params, unit):
         return DirectSupervisor(context, f"{log_dir}/{context.instance}.out")
     from quorate.lib.ocf.supervisors.systemd import SystemdSupervisor
 
-    return SystemdSupervisor(context, unit, override=override, user=user, is_ours=is_ours)
+    return SystemdSupervisor(context, unit, override=override, user=user)

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
 from contextlib import suppress
 
-from quorate.lib.ocf.agent import Context
+from quorate.lib.ocf.agent import ActionContext
 from quorate.lib.ocf.declare import Command, ServiceFile, StateFile, UnitOverride
 from quorate.lib.ocf.supervisors import drop_in
 from quorate.lib.ocf.supervisors.base import Supervisor
@@ -20,12 +19,12 @@ STATE = ("Id", "ActiveState", "SubState", "Job", "MainPID", "ControlGroup", "Typ
 # Seconds. The poll interval doubles up to the maximum.
 POLL_INTERVAL = 0.02
 MAX_POLL_INTERVAL = 0.5
-# Fits into the margin between an action's deadline and its timeout.
+# Seconds for reading the journal. This time fits between an action's deadline and Pacemaker's timeout.
 JOURNAL_TIMEOUT = 2.0
-# Skips the ordering against other jobs, also for a job that is already queued.
+# This systemctl option makes a job ignore its ordering against other jobs, even if the job is already queued.
 UNORDERED = "--job-mode=ignore-dependencies"
-# Debian 13's OpenStack units want these, and a drop-in cannot remove a dependency. systemd would start a database
-# server or a broker without its agent's election.
+# Debian 13's OpenStack units have a Wants= dependency on these units, and a drop-in cannot remove a dependency. systemd
+# would start a database server or a broker without its agent's election.
 BACK_END_UNITS = frozenset(("mariadb.service", "mysql.service", "rabbitmq-server.service", "keystone.service"))
 
 COMMAND_FILE = StateFile(
@@ -50,27 +49,16 @@ class SystemdSupervisor(Supervisor):
         unit: A valid service name.
         override: If given, the unit runs the agent's command as *user* instead of its own.
         user: The account of the service.
-        is_ours: Given the unit's main process and whether it has completed its startup, returns whether it is this
-            resource's service. Otherwise the unit is left alone.
     """
 
-    def __init__(
-        self,
-        context: Context,
-        unit: str,
-        *,
-        override: UnitOverride | None,
-        user: str,
-        is_ours: Callable[[Process, bool], bool],
-    ) -> None:
+    def __init__(self, context: ActionContext, unit: str, *, override: UnitOverride | None, user: str) -> None:
         self._context = context
         self._host = context.host
         self._unit = Unit(context.host, unit)
         self._override = override
         self._user = user
         self._command_path = COMMAND_FILE.path(unit=self._unit.name)
-        self._is_ours = is_ours
-        # As of the last _refresh().
+        # The unit's properties, as of the last _refresh().
         self._state = dict.fromkeys(STATE, "")
         self._foreign = False
         self._spawned_at = context.host.clock.time()
@@ -129,11 +117,12 @@ class SystemdSupervisor(Supervisor):
             if self._override and (agent := read_process(self._host, os.getpid())):
                 content = drop_in.command_file(command, self._override, self._context.instance, agent)
                 files.write(self._command_path, content.encode())
-            # With Type=notify, the job lasts until the service is ready. The agent has work to do meanwhile.
+            # Do not wait for systemd's start job. With Type=notify, the job lasts until the service is ready, and the
+            # agent has work to do meanwhile.
             self._unit.control(deadline, "start", "--no-block", *options)
             main = self._wait_for_main(deadline, own_job=True)
             if main is None and (pending := self.pending_start()):
-                # Otherwise the job would later run the unit's own command.
+                # Cancel the pending start job, which would otherwise later run the unit's own command instead of ours.
                 self._unit.control(Deadline(self._host.clock, JOURNAL_TIMEOUT), "stop", "--no-block", UNORDERED)
                 raise OcfError(ERR_GENERIC, f"Start timed out: {pending}")
         finally:
@@ -208,7 +197,8 @@ class SystemdSupervisor(Supervisor):
         return {os.CLD_EXITED: status, os.CLD_KILLED: -status, os.CLD_DUMPED: -status}.get(code)
 
     def output(self, lines: int) -> list[str]:
-        # systemd creates these files as root, often in a directory of the service's user.
+        # Accept output files that belong to root, because systemd creates them as root, often in a directory of the
+        # service's user.
         offsets = self._output_offsets.items()
         tails = (self._host.files.tail(path, lines, offset, written_by_root=True) for path, offset in offsets)
         return [line for tail in tails for line in tail] or self._unit.journal(lines, self._spawned_at, JOURNAL_TIMEOUT)
@@ -218,28 +208,29 @@ class SystemdSupervisor(Supervisor):
     def _refresh(self, deadline: Deadline) -> Process | None:
         """Query the unit's state and return its main process."""
         self._state = state = self._unit.show(deadline, *STATE)
-        # The journal does not know aliases such as mysql.service.
+        # Use the unit's real name, because the journal does not know aliases such as mysql.service.
         self._unit.name = state["Id"] or self._unit.name
         self._foreign = False
         if pid := int(state["MainPID"] or 0):
             main = read_process(self._host, pid)
         elif state["ActiveState"] == "active":
-            # systemd cannot always guess the main process of a forking service.
+            # Take the unit's oldest process, because systemd cannot always guess the main process of a forking service.
             main = min(self.processes(), key=lambda process: (process.start, process.pid), default=None)
         else:
             main = None
         return None if main is None or main.dead else main
 
-    def _check_owner(self, main: Process | None) -> None:
-        self._foreign = main is not None and not self._is_ours(main, self._state["ActiveState"] == "active")
+    def is_active(self) -> bool:
+        return self._state["ActiveState"] == "active"
+
+    def mark_foreign(self) -> None:
+        self._foreign = True
 
     def is_idle(self) -> bool:
         return self._state["ActiveState"] in ("inactive", "failed") and not self._state["Job"]
 
     def find_main(self, deadline: Deadline) -> Process | None:
-        main = self._wait_for_main(deadline)
-        self._check_owner(main)
-        return None if self._foreign else main
+        return self._wait_for_main(deadline)
 
     def pending_start(self) -> str:
         state = self._state
@@ -268,18 +259,22 @@ class SystemdSupervisor(Supervisor):
 
     # --- stop
 
-    def stop(self, deadline: Deadline) -> None:
+    def prepare_stop(self, deadline: Deadline) -> Process | None:
         if not self._override and not self._state["Id"]:
-            # If systemd does not respond, the agent must still find the processes.
+            # Assume the usual cgroup path, so that the agent can find the processes even if systemd does not respond.
             self._state["ControlGroup"] = f"/system.slice/{self._unit.name}"
-        self._check_owner(self._refresh(deadline.share(0.5)))
+        return self._refresh(deadline)
+
+    def stop(self, deadline: Deadline) -> None:
         if self._foreign or self.is_idle():
             return
         for process in self.processes():
             if process.stopped:
-                # systemd sends SIGCONT only after ExecStop, which may wait for this process.
+                # Resume a suspended process now. systemd sends SIGCONT only after ExecStop, which may wait for this
+                # process.
                 self._host.kill(process.pid, SIGCONT)
-        # During a host shutdown, a stop job for the unit is already waiting for Pacemaker, which is waiting for us.
+        # Ignore systemd's ordering. During a host shutdown, the unit's stop job is queued behind Pacemaker's stop, and
+        # Pacemaker waits for this action.
         self._unit.control(deadline, "stop", UNORDERED)
 
     def clean_up(self, deadline: Deadline) -> None:
@@ -290,6 +285,6 @@ class SystemdSupervisor(Supervisor):
         if self._state["ActiveState"] == "deactivating":
             self._unit.control(deadline, "stop", UNORDERED)
         if self._state["ActiveState"] != "inactive":
-            # This fails if systemd has already unloaded the unit.
+            # Ignore an error, because the command fails if systemd has already unloaded the unit.
             with suppress(OcfError):
                 self._unit.control(deadline, "reset-failed")

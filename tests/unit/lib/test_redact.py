@@ -112,8 +112,8 @@ def test_quoted_service_log_is_redacted(line: str) -> None:
     keystone = BY_NAME["keystone"]
     agent = keystone(context_from(keystone, "start", {}, host), Params(keystone.parameters, {}))
     host.files.put(f"{LOG_DIR}/{agent.context.instance}.out", line)
-    assert REDACTED in agent.startup.log_excerpt()
-    assert "XYZ" not in agent.startup.log_excerpt()
+    assert REDACTED in agent.log_excerpt()
+    assert "XYZ" not in agent.log_excerpt()
 
 
 def test_exit_reason_and_log_are_redacted(tmp_path: Path) -> None:

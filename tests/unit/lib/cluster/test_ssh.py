@@ -87,8 +87,10 @@ def test_arguments_and_input_arrive_unchanged(server: Server) -> None:
 
 
 def test_a_daemon_that_keeps_the_output_open_does_not_delay_the_result(server: Server) -> None:
-    pid = int(server.sh("sleep 600 & echo $!").out)
-    os.kill(pid, 9)
+    result = server.sh("sleep 600 & echo $!")
+    # This raises ProcessLookupError if the call has waited for the daemon, or has killed it.
+    os.kill(int(result.out), 9)
+    assert result.rc == 0
 
 
 def test_the_timeout_ends_the_command_and_its_children(server: Server) -> None:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf import Log
 
 
 def test_ha_logfile_is_appended_to(tmp_path: Path) -> None:

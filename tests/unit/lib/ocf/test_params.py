@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.agents.common.clustered import parse_peers
+from quorate.agents.common.parameters import parse_peers
 from quorate.agents.registry import AGENTS
 from quorate.lib.ocf.declare import Parameter
 from quorate.lib.ocf.params import Params, parse_time, problem_with

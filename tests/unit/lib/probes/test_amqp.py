@@ -26,9 +26,11 @@ class Client:
     def deadline(self) -> Deadline:
         return Deadline(self.host.clock, 2)
 
-    def connect(self, kind: amqp.QueueType = amqp.QueueType.EXCLUSIVE) -> amqp.Session:
+    def connect(self, kind: amqp.QueueType = amqp.QueueType.EXCLUSIVE) -> amqp.AmqpSession:
         login = amqp.Login("probe", "sésame", "/nova")
-        return amqp.Session(self.host, ENDPOINT, login, queue="q", deadline=self.deadline(), choose_type=lambda _: kind)
+        return amqp.AmqpSession(
+            self.host, ENDPOINT, login, queue="q", deadline=self.deadline(), choose_type=lambda _: kind
+        )
 
 
 @pytest.fixture

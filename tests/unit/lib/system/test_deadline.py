@@ -27,3 +27,10 @@ def test_no_wait_outlives_its_deadline(length: float, passes: float, share: floa
     # A socket call needs a non-zero timeout.
     assert deadline.at_most(wanted) <= max(0.01, min(wanted, left))
     assert deadline.at_most(wanted) >= 0.01
+
+
+@pytest.mark.parametrize(("length", "expected"), [(0, [0]), (2, [0, 1, 2]), (2.5, [0, 1, 2, 2.5])])
+def test_polling_begins_at_once_and_ends_at_the_deadline(length: float, expected: list[float]) -> None:
+    clock = FakeClock()
+    began = clock.monotonic()
+    assert [clock.monotonic() - began for _ in Deadline(clock, length).polls(1)] == pytest.approx(expected)

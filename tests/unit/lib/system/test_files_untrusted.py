@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from quorate.agents.sentinel.observe.pidfiles import read_pid
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf import Log
 from quorate.lib.probes.tls import load_identity
 from quorate.lib.system.files import RealFiles
 from quorate.lib.system.host import RealHost

@@ -50,7 +50,7 @@ def test_disk_that_finishes_a_request_is_only_slow() -> None:
         ("/proc/stat", "procs_running 1\nprocs_blocked 9000\n", False),
     ],
 )
-def test_idle_service_is_excused_only_on_a_saturated_host(path: str, text: str, saturated: bool) -> None:
+def test_idle_service_is_exempt_only_on_a_saturated_host(path: str, text: str, saturated: bool) -> None:
     host = machine("S")
     host.files.put(path, text)
     assert explain(host)[1] == saturated

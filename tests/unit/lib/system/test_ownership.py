@@ -18,7 +18,7 @@ from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import RUN_DIR
 from quorate.lib.rc import ERR_GENERIC, NOT_RUNNING, SUCCESS
 from quorate.lib.system.host import RealHost, Result
-from quorate.lib.system.listeners import Listener
+from quorate.lib.system.listeners import ListeningSocket
 from quorate.lib.system.ownership import AT_SECURE, has_open_file_in, write_lock_holders
 from quorate.lib.system.process import TAG
 from tests.support.calling import Service, run_action
@@ -87,7 +87,7 @@ def test_reused_session_id_is_ignored_but_orphaned_workers_are_stopped(host: Fak
     ],
 )
 def test_answer_must_come_from_our_socket(host: FakeHost, listeners: dict[str, int], expected: int) -> None:
-    host.listening[8080] = [Listener(address, uid, 1) for address, uid in listeners.items()]
+    host.listening[8080] = [ListeningSocket(address, uid, 1) for address, uid in listeners.items()]
     assert run_action(Service, host, "start")[0] == expected
     assert run_action(Service, host, "monitor")[0] == expected
 

@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 from quorate.agents.openstack.dashboard import Dashboard
-from quorate.agents.openstack.keystone import Keystone
+from quorate.agents.openstack.keystone import KeystoneApi
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 from quorate.lib.system.host import Result
-from quorate.lib.system.listeners import Listener
+from quorate.lib.system.listeners import ListeningSocket
 from quorate.lib.system.port_block import established
 from tests.support.calling import run_action
 from tests.support.fake_host import HORIZON_SITE, HTTP_OK, FakeHost, FakeProcess
@@ -66,7 +66,7 @@ def host(iptables: FakeIptables) -> FakeHost:
 
 
 def test_port_is_blocked_only_during_startup(host: FakeHost, iptables: FakeIptables) -> None:
-    assert run_action(Keystone, host, "start") == (SUCCESS, "")
+    assert run_action(KeystoneApi, host, "start") == (SUCCESS, "")
     assert iptables.events == ["block", "spawn", "unblock"]
     assert iptables.rules == []
 
@@ -74,7 +74,7 @@ def test_port_is_blocked_only_during_startup(host: FakeHost, iptables: FakeIptab
 def test_the_loopback_stays_open_and_the_rule_names_the_instance(host: FakeHost, iptables: FakeIptables) -> None:
     rules: list[tuple[str, ...]] = []
     host.on_spawn = lambda process: rules.extend(iptables.rules) or process.end(1)
-    run_action(Keystone, host, "start")
+    run_action(KeystoneApi, host, "start")
     rule = " ".join(rules[0])
     assert "--dport 5000 --syn ! -i lo" in rule
     assert "quorate:" in rule
@@ -82,7 +82,7 @@ def test_the_loopback_stays_open_and_the_rule_names_the_instance(host: FakeHost,
 
 def test_failed_start_removes_the_block(host: FakeHost, iptables: FakeIptables) -> None:
     host.on_spawn = lambda process: host.clock.at(0.3, lambda: process.end(1))
-    assert run_action(Keystone, host, "start")[0] == ERR_GENERIC
+    assert run_action(KeystoneApi, host, "start")[0] == ERR_GENERIC
     assert "block" in iptables.events
     assert iptables.rules == []
 
@@ -90,20 +90,20 @@ def test_failed_start_removes_the_block(host: FakeHost, iptables: FakeIptables) 
 def test_stop_removes_the_block_of_an_interrupted_start(host: FakeHost, iptables: FakeIptables) -> None:
     rules: list[tuple[str, ...]] = []
     host.on_spawn = lambda process: rules.extend(iptables.rules) or process.end(1)
-    run_action(Keystone, host, "start")
+    run_action(KeystoneApi, host, "start")
     iptables.rules.extend(rules)
-    assert run_action(Keystone, host, "stop") == (SUCCESS, "")
+    assert run_action(KeystoneApi, host, "stop") == (SUCCESS, "")
     assert iptables.rules == []
 
 
 def test_start_succeeds_without_iptables(host: FakeHost) -> None:
     for program in ("iptables", "ip6tables"):
         host.commands[program] = Result(127, "", f"{program}: not found")
-    assert run_action(Keystone, host, "start") == (SUCCESS, "")
+    assert run_action(KeystoneApi, host, "start") == (SUCCESS, "")
 
 
 def test_it_can_be_turned_off(host: FakeHost, iptables: FakeIptables) -> None:
-    assert run_action(Keystone, host, "start", {"block_port": "false"}) == (SUCCESS, "")
+    assert run_action(KeystoneApi, host, "start", {"block_port": "false"}) == (SUCCESS, "")
     assert iptables.events == ["spawn"]
 
 
@@ -127,7 +127,7 @@ def connected(host: FakeHost, *lines: str) -> None:
 
 
 def test_stop_blocks_new_connections_and_drains_open_ones(host: FakeHost, iptables: FakeIptables) -> None:
-    run_action(Keystone, host, "start")
+    run_action(KeystoneApi, host, "start")
     iptables.events.clear()
     (process,) = host.processes.values()
     signalled = process.signalled
@@ -140,7 +140,7 @@ def test_stop_blocks_new_connections_and_drains_open_ones(host: FakeHost, iptabl
     connected(host, CLIENT)
     begun = host.clock.now
     host.clock.at(1.2, lambda: connected(host, TIME_WAIT))
-    assert run_action(Keystone, host, "stop") == (SUCCESS, "")
+    assert run_action(KeystoneApi, host, "stop") == (SUCCESS, "")
     assert iptables.events[:2] == ["block", "signal 15"]
     assert iptables.events[-1] == "unblock"
     assert iptables.rules == []
@@ -148,30 +148,30 @@ def test_stop_blocks_new_connections_and_drains_open_ones(host: FakeHost, iptabl
 
 
 def test_draining_has_a_timeout(host: FakeHost, iptables: FakeIptables) -> None:
-    run_action(Keystone, host, "start")
+    run_action(KeystoneApi, host, "start")
     connected(host, CLIENT)
     begun = host.clock.now
-    assert run_action(Keystone, host, "stop") == (SUCCESS, "")
+    assert run_action(KeystoneApi, host, "stop") == (SUCCESS, "")
     assert 10 <= host.clock.now - begun < 11
     assert iptables.rules == []
 
 
 def test_service_that_is_too_busy_for_its_health_check_is_drained(host: FakeHost, iptables: FakeIptables) -> None:
-    run_action(Keystone, host, "start")
+    run_action(KeystoneApi, host, "start")
     iptables.events.clear()
     connected(host, CLIENT)
     host.serve(("127.0.0.1", 5000))
     host.files.put("/proc/pressure/cpu", "some avg10=99.00 avg60=0.00")
     begun = host.clock.now
     host.clock.at(5, lambda: connected(host, TIME_WAIT))
-    assert run_action(Keystone, host, "stop") == (SUCCESS, "")
+    assert run_action(KeystoneApi, host, "stop") == (SUCCESS, "")
     assert iptables.events[0] == "block"
     assert 5 <= host.clock.now - begun < 6
 
 
 @pytest.mark.parametrize("state", ["hung", "suspended", "dead", "disabled"])
 def test_unresponsive_service_is_not_drained(host: FakeHost, iptables: FakeIptables, state: str) -> None:
-    run_action(Keystone, host, "start")
+    run_action(KeystoneApi, host, "start")
     iptables.events.clear()
     (process,) = host.processes.values()
     connected(host, CLIENT)
@@ -182,7 +182,10 @@ def test_unresponsive_service_is_not_drained(host: FakeHost, iptables: FakeIptab
     if state == "dead":
         process.end(-9)
     begun = host.clock.now
-    assert run_action(Keystone, host, "stop", {"block_port": "false"} if state == "disabled" else None) == (SUCCESS, "")
+    assert run_action(KeystoneApi, host, "stop", {"block_port": "false"} if state == "disabled" else None) == (
+        SUCCESS,
+        "",
+    )
     assert "block" not in iptables.events
     assert host.clock.now - begun < 2
 
@@ -204,14 +207,14 @@ class LockedIptables(FakeIptables):
 def test_removal_is_retried_while_the_tables_are_locked(host: FakeHost) -> None:
     busy = LockedIptables(2)
     host.commands["iptables"] = host.commands["ip6tables"] = busy
-    assert run_action(Keystone, host, "start") == (SUCCESS, "")
+    assert run_action(KeystoneApi, host, "start") == (SUCCESS, "")
     assert busy.rules == []
 
 
 def test_start_fails_if_the_block_cannot_be_removed(host: FakeHost) -> None:
     """Clients could not connect, and the monitor would not notice because it uses the loopback interface."""
     host.commands["iptables"] = host.commands["ip6tables"] = LockedIptables(1000)
-    rc, reason = run_action(Keystone, host, "start")
+    rc, reason = run_action(KeystoneApi, host, "start")
     assert rc == ERR_GENERIC
     assert "cannot remove the port block" in reason
 
@@ -220,8 +223,8 @@ def test_iptables_permission_error_is_ignored(host: FakeHost) -> None:
     """In an unprivileged container no rule can have been inserted."""
     denied = Result(4, "", "iptables: Permission denied (you must be root).")
     host.commands["iptables"] = host.commands["ip6tables"] = denied
-    assert run_action(Keystone, host, "start") == (SUCCESS, "")
-    assert run_action(Keystone, host, "stop") == (SUCCESS, "")
+    assert run_action(KeystoneApi, host, "start") == (SUCCESS, "")
+    assert run_action(KeystoneApi, host, "stop") == (SUCCESS, "")
 
 
 def test_block_is_removed_after_the_start_times_out(host: FakeHost, iptables: FakeIptables) -> None:
@@ -235,20 +238,20 @@ def test_block_is_removed_after_the_start_times_out(host: FakeHost, iptables: Fa
 
     host.run = timed  # type: ignore[method-assign]
     host.on_spawn = lambda process: None
-    assert run_action(Keystone, host, "start")[0] == ERR_GENERIC
+    assert run_action(KeystoneApi, host, "start")[0] == ERR_GENERIC
     assert min(given) >= 2
     assert iptables.rules == []
 
 
 def test_error_while_draining_does_not_fail_the_stop(host: FakeHost, iptables: FakeIptables) -> None:
-    run_action(Keystone, host, "start")
+    run_action(KeystoneApi, host, "start")
     (process,) = host.processes.values()
 
     def no_port_is_free() -> Any:
         raise OSError(errno.EADDRNOTAVAIL, "Cannot assign requested address")
 
     host.sockets["127.0.0.1", 5000] = no_port_is_free
-    assert run_action(Keystone, host, "stop") == (SUCCESS, "")
+    assert run_action(KeystoneApi, host, "stop") == (SUCCESS, "")
     assert process.gone
     assert iptables.rules == []
 
@@ -264,11 +267,11 @@ def test_probe_of_a_degraded_service_removes_the_block(host: FakeHost, iptables:
         host.serve(("127.0.0.1", 5000), HTTP_OK)
 
     host.on_spawn = boot
-    run_action(Keystone, host, "start")
+    run_action(KeystoneApi, host, "start")
     iptables.rules.extend(rules)
     host.serve(("127.0.0.1", 5000), b"HTTP/1.1 503 Unavailable\r\n\r\n")
     assert rules
-    assert run_action(Keystone, host, "monitor", probe=True)[0] == DEGRADED
+    assert run_action(KeystoneApi, host, "monitor", probe=True)[0] == DEGRADED
     assert iptables.rules == []
 
 
@@ -288,20 +291,20 @@ def blocked_addresses(host: FakeHost) -> list[tuple[str, str]]:
 def test_load_balancer_on_the_same_port_is_not_blocked(
     host: FakeHost, bind: str, balancer: str, expected: list[tuple[str, str]]
 ) -> None:
-    host.listening[5000] = [Listener(balancer, 0, 1)]
-    run_action(Keystone, host, "start", {"bind": bind})
+    host.listening[5000] = [ListeningSocket(balancer, 0, 1)]
+    run_action(KeystoneApi, host, "start", {"bind": bind})
     assert blocked_addresses(host) == expected
 
 
 def test_dashboard_blocks_the_addresses_that_apache_listens_on(host: FakeHost) -> None:
     for path in ("/usr/sbin/apache2", "/etc/apache2/apache2.conf", "/etc/apache2/envvars"):
         host.files.put(path, HORIZON_SITE.replace("Listen ", "Listen 10.0.0.1:"), 0o755)
-    host.listening[80] = [Listener("10.0.0.100", 0, 1)]
+    host.listening[80] = [ListeningSocket("10.0.0.100", 0, 1)]
 
     def listen(process: FakeProcess) -> None:
         host.serve(("10.0.0.1", 80), HTTP_OK)
         for inode, address in enumerate(("10.0.0.1", "fd00::1"), 2):
-            host.listening[80].append(Listener(address, 0, inode))
+            host.listening[80].append(ListeningSocket(address, 0, inode))
             host.files.put(f"/proc/{process.pid}/fd/{inode}")
             host.files.links[f"/proc/{process.pid}/fd/{inode}"] = f"socket:[{inode}]"
 
@@ -316,5 +319,5 @@ def test_rules_are_removed_after_parameters_changed(host: FakeHost, iptables: Fa
         ("ip6tables", "INPUT", "--dport", "1", "--comment", f"quorate:{name}", "-j", "REJECT") for name in ("r1", "r10")
     )
     iptables.rules += [ours, other, ours]
-    assert run_action(Keystone, host, action, {"block_port": "false"}) == (SUCCESS, "")
+    assert run_action(KeystoneApi, host, action, {"block_port": "false"}) == (SUCCESS, "")
     assert iptables.rules == [other]
