@@ -8,7 +8,7 @@ NICENESS = -10
 
 
 def raise_priority() -> None:
-    """Let this process, but none that it starts, get a CPU before the services do.
+    """Give this process a higher CPU priority than the services. Its child processes do not inherit that priority.
 
     On an overloaded node, the action would otherwise reach Pacemaker's timeout. A monitor then restarts a service that
     is only slow, and a stop gets the node fenced. Pacemaker resets the priority of each agent, so no unit can set it.
@@ -17,13 +17,14 @@ def raise_priority() -> None:
         os.sched_setscheduler(0, os.SCHED_OTHER | os.SCHED_RESET_ON_FORK, os.sched_param(0))
         os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
     except OSError:
-        # This needs root, and meta-data must work without.
+        # Only root can raise the priority, but meta-data must also work for other users.
         pass
 
 
 if __name__ == "__main__":
     raise_priority()
-    # Modules are never garbage. Scanning them during imports costs a tenth of a monitor's CPU time.
+    # Turn off garbage collection during the imports. Modules are never garbage, and scanning them costs a tenth of a
+    # monitor's CPU time.
     gc.disable()
     # Python runs with -IS, so the package can only be found relative to this file.
     sys.path.insert(0, __file__.rpartition("/quorate/agents/")[0])
@@ -37,7 +38,7 @@ if __name__ == "__main__":
     gc.freeze()
     gc.enable()
     code = run(agent, sys.argv[2:], __version__)
-    # An action leaves nothing else to finalise, and unloading the modules would cost another tenth.
+    # Flush, and exit without Python's cleanup. Unloading the modules would cost a tenth of a monitor's CPU time.
     for stream in filter(None, (sys.stdout, sys.stderr)):
         try:
             stream.flush()

@@ -1,14 +1,14 @@
 """Measure what runs out with time: memory, checkpoint numbers, disks, certificates, queues and the last backup.
 
 ``quorate status`` and the sentinel's metrics share these readings, and take them only on request. They decide nothing:
-an instance that is about to run out of something still serves, and the cure is often a restart of all instances.
+an instance that is about to run out of something still serves, and the fix is often a restart of all instances.
 """
 
 from __future__ import annotations
 
 import json
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from xml.etree.ElementTree import Element
@@ -84,7 +84,7 @@ RULES = {
         code=Code.NDB_CHECKPOINTS,
         metric="quorate_ndb_checkpoints_used_ratio",
         documentation="The used share of NDB's numbers for global checkpoints.",
-        # This leaves four months at the gcp_interval of durable commits.
+        # At this threshold, the checkpoint numbers last for four more months with the gcp_interval of durable commits.
         threshold=0.9,
         warning="NDB has used {value:.0%} of its checkpoint numbers, and stops at 100%",
         advice="back up and restore it; see 'Reset the checkpoint numbers' in the NDB guide",
@@ -136,8 +136,8 @@ RULES = {
 }
 
 
-def code_of_shortage(kind: Kind, value: float) -> Code:
-    """Return the code for a reading that has passed its threshold."""
+def code_of_warning(kind: Kind, value: float) -> Code:
+    """Return the status code for a reading of this *kind* that has passed its warning threshold."""
     return Code.DISK_FULL if kind is Kind.DISK and value >= FULL_DISK else RULES[kind].code
 
 
@@ -147,7 +147,8 @@ class Reading:
 
     Attributes:
         subject: The file, directory or queue, if the kind has a label.
-        notice: For a certificate, the seconds of warning that its resource asks for. It can only lengthen the rule's.
+        notice: For a certificate, how many seconds before its expiry the resource asks for a warning. This value is
+            used only if it is longer than the threshold of the :class:`Rule`.
     """
 
     kind: Kind
@@ -179,12 +180,12 @@ class Unmeasured:
     error: str
 
 
-def measure(agents: Sequence[Agent]) -> Iterator[Reading | Unmeasured]:
+def measure(agents: Sequence[Agent], kinds: Collection[Kind] = tuple(Kind)) -> Iterator[Reading | Unmeasured]:
     """Yield the readings of this node's *agents*, each within its ``deadline``. A shared file appears repeatedly.
 
     This changes nothing and raises nothing. It runs programs and queries NDB, and blocks if a disk hangs.
     """
-    # Those that can wait for a disk or a peer come last.
+    # The measurements that can block on a disk or a peer come last.
     sources: dict[Kind, Callable[[Agent], Iterator[Reading | Unmeasured]]] = {
         Kind.QUEUE: _queues,
         Kind.CERTIFICATE: _certificates,
@@ -194,7 +195,7 @@ def measure(agents: Sequence[Agent]) -> Iterator[Reading | Unmeasured]:
         Kind.NDB_MEMORY: _ndb_memory,
     }
     for kind, source in sources.items():
-        for agent in agents:
+        for agent in agents if kind in kinds else ():
             try:
                 yield from source(agent)
             except Exception as error:
@@ -209,7 +210,8 @@ def last_backup(cib: Element) -> list[Reading]:
 
 
 def _queues(agent: Agent) -> Iterator[Reading]:
-    # The depth-20 monitor lists all queues anyway. Another listing would start an Erlang VM, and wake every queue.
+    # Use the queue lengths that the depth-20 monitor has saved. Listing the queues again would start an Erlang VM, and
+    # wake every queue.
     if isinstance(agent, RabbitMQ) and agent.state.longest_queues.exists():
         for name, messages in json.loads(agent.state.longest_queues.read()).items():
             yield Reading(Kind.QUEUE, messages, name)
@@ -232,7 +234,7 @@ def _purge(agent: Agent) -> Iterator[Reading]:
 
 def _disk(agent: Agent) -> Iterator[Reading]:
     if isinstance(agent, Clustered):
-        # A broker blocks all publishers at its limit, so the space below that is of no use.
+        # RabbitMQ blocks all publishers when the free space falls to disk_free_limit, so that much space is not usable.
         reserved = disk_free_limit(agent.broker) if isinstance(agent, RabbitMQ) else 0
         path = agent.data_path()
         yield Reading(Kind.DISK, agent.host.files.used_share(path, reserved), path)

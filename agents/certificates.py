@@ -19,7 +19,8 @@ if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
 _RABBITMQ = "/etc/rabbitmq"
-# The files that a line of these configurations can name. The group "ca" matches for a file of trusted CAs.
+# Patterns for the configuration lines that name a certificate file. The group "ca" matches if the file holds trusted
+# CAs.
 _HAPROXY = r"\s(?:crt|(?P<ca>ca-file))\s+'?(?P<path>/[^\s']+)"
 _ERLANG = r"\b(?P<ca>ca)?certfile\s*[=,]\s*\"?(?P<path>/[^\s\"]+)"
 _UWSGI = r"https-socket [^\s,]+,(?P<path>/[^\s,]+)"
@@ -69,7 +70,8 @@ def haproxy_files(host: Host, config: str) -> Iterator[tuple[str, bool]]:
 def galera_options(agent: Agent, deadline: Deadline) -> dict[str, str]:
     """Return the options of the server and of its provider, and ``tca`` and ``tcert`` from the section ``[sst]``.
 
-    There are none unless *agent* has a Galera server installed. It runs MariaDB's programs. Raises OcfError.
+    The result is empty unless *agent* has a Galera server installed. This function runs MariaDB's programs. Raises
+    OcfError.
     """
     if agent.name != "galera" or not agent.host.files.executable(agent.params.text("binary")):
         return {}
@@ -78,7 +80,7 @@ def galera_options(agent: Agent, deadline: Deadline) -> dict[str, str]:
     sst = agent.host.run(argv, timeout=deadline.at_most(READ_TIMEOUT), user=agent.params.text("user"), env={})
     if sst.rc == TIMED_OUT:
         raise OcfError(ERR_GENERIC, "my_print_defaults did not finish in time")
-    # The SST script also accepts the server's names for these options.
+    # The SST script also accepts the server's own TLS option names in place of tca and tcert.
     options.update((f"t{name}", path) for name, path in re.findall(r"(?m)^--ssl[-_](ca|cert)=(.*)", sst.out))
     options.update(re.findall(r"(?m)^--(tca|tcert)=(.*)", sst.out))
     pairs = (option.partition("=") for option in options.get("wsrep_provider_options", "").split(";"))
@@ -89,11 +91,11 @@ def _ndb_files(agent: Agent) -> Iterator[tuple[str, bool]]:
     host = agent.host
     params = agent.params
     for path in _listed(host, params.get("certificates", ""), ("-cert",)):
-        # ndb_sign_keys keeps the certificate that it has replaced.
+        # Skip the certificate that ndb_sign_keys has replaced, which it keeps under this suffix.
         if not path.endswith("-retired-cert"):
             yield path, False
     if agent.name == "ndb-sql" and not re.search(_MYSQL, params.text("options")):
-        # Without options, the server uses the files in its datadir.
+        # Without TLS options, the MySQL server uses these certificate files in its datadir.
         for name in ("ca.pem", "server-cert.pem"):
             path = f"{params.text('datadir')}/{name}"
             if host.files.exists(path):

@@ -16,6 +16,6 @@ def declarations() -> Iterator[tuple[str, str, State]]:
         for module_info in walk_packages(import_module(package).__path__, f"{package}."):
             module = import_module(module_info.name)
             for name, value in vars(module).items():
-                # The source tells a declaration from an import of it.
+                # Search the module's source for the assignment, to skip a constant that the module only imports.
                 if isinstance(value, State) and f"\n{name} = " in inspect.getsource(module):
                     yield module_info.name, name, value

@@ -7,7 +7,7 @@ from quorate.agents.openstack.api import ApiService
 from quorate.agents.openstack.rpc import RpcService
 
 APACHE = "dashboard"
-"""The service that Apache is assumed to run. Its name does not show whether it serves an API instead."""
+"""The service that Apache is assumed to run, because the name of Apache's unit does not show what Apache serves."""
 
 _UNITS = {
     **dict.fromkeys(("mariadb", "mysql", "mysqld"), "galera"),

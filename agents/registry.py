@@ -13,7 +13,7 @@ SERVICE_CLASSES = {
     "ndb-data": ("quorate.agents.ndb.data", "NdbData"),
     "ndb-sql": ("quorate.agents.ndb.sql", "NdbSql"),
     "rabbitmq": ("quorate.agents.rabbitmq.agent", "RabbitMQ"),
-    "keystone": ("quorate.agents.openstack.keystone", "Keystone"),
+    "keystone": ("quorate.agents.openstack.keystone", "KeystoneApi"),
     "nova-api": ("quorate.agents.openstack.nova_api", "NovaApi"),
     "placement": ("quorate.agents.openstack.placement", "Placement"),
     "glance-api": ("quorate.agents.openstack.glance_api", "GlanceApi"),
@@ -39,7 +39,7 @@ GENERIC_CLASSES = {
     "openstack-api": ("quorate.agents.openstack.generic_api", "OpenstackApi"),
     "openstack-daemon": ("quorate.agents.openstack.generic_daemon", "OpenstackDaemon"),
 }
-# All agents. The additional ones are configured by other keys of a topology.
+# All agents. A topology file configures the agents that are added here with keys other than "services".
 CLASSES = {
     **SERVICE_CLASSES,
     **GENERIC_CLASSES,

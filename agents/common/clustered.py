@@ -7,13 +7,22 @@ from __future__ import annotations
 
 import os
 
-from quorate.agents.common import mounts
 from quorate.agents.common.filtered import Filtered
-from quorate.agents.common.state import StateStore
+from quorate.agents.common.parameters import parse_peers
+from quorate.agents.common.state import StateStore, describe_unknown_format, local_node, record_format
 from quorate.lib.ocf.declare import RUN_DIR, Parameter
-from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, NOT_RUNNING, SUCCESS, OcfError
+from quorate.lib.rc import (
+    DEGRADED,
+    ERR_ARGS,
+    ERR_CONFIGURED,
+    ERR_GENERIC,
+    ERR_INSTALLED,
+    NOT_RUNNING,
+    SUCCESS,
+    OcfError,
+)
 from quorate.lib.system import process as processes
-from quorate.lib.system.addresses import ANY_IPV4, ANY_IPV6, is_ipv6, numeric, parse_host
+from quorate.lib.system.addresses import is_ipv6, numeric
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -71,7 +80,7 @@ TRANSFER_WAIT = Parameter(
 
 
 class Joining(OcfError):
-    """The instance is still copying data from its peers, and needs nothing but time."""
+    """The instance is still copying data from its peers. It will become ready without any repair."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(DEGRADED, reason)
@@ -79,24 +88,6 @@ class Joining(OcfError):
 
 class Diverged(OcfError):
     """The instance may have accepted writes that its peers lack. ``quorate status`` reports this as CRITICAL."""
-
-
-def parse_peers(text: str) -> dict[str, str]:
-    """Parse the ``peers`` parameter into ``{node: address}``, keeping its order. Raises OcfError(ERR_CONFIGURED)."""
-    peers: dict[str, str] = {}
-    for pair in text.split():
-        name, equals, address = pair.partition("=")
-        if not (name and equals and address):
-            raise OcfError(ERR_CONFIGURED, f"Parameter peers must contain name=address pairs, not '{pair}'")
-        if name in peers:
-            raise OcfError(ERR_CONFIGURED, f"Parameter peers lists {name} twice")
-        try:
-            peers[name] = parse_host(address)
-        except ValueError as error:
-            raise OcfError(ERR_CONFIGURED, f"Parameter peers has an invalid address for {name}: {error}") from None
-        if peers[name] in (ANY_IPV4, ANY_IPV6):
-            raise OcfError(ERR_CONFIGURED, f"Parameter peers needs the address of {name}, not the wildcard {address}")
-    return peers
 
 
 class Clustered(Filtered):
@@ -108,20 +99,20 @@ class Clustered(Filtered):
         """Return ``{node: address}`` for all nodes, including this one. Raises OcfError(ERR_CONFIGURED)."""
         return parse_peers(self.params.text("peers"))
 
-    def validate(self) -> None:
-        super().validate()
-        peers = self.peers()
-        if len({is_ipv6(address) for address in peers.values() if numeric(address)}) > 1:
-            raise OcfError(ERR_CONFIGURED, "Parameter peers mixes IPv4 and IPv6 addresses: use one address family")
-        if self.context.action == "start":
-            self._require_listed()
-        self.require_mounted()
-
     def require_mounted(self) -> None:
         """Raise OcfError(ERR_ARGS) if the disk with the data is not mounted."""
-        mounts.require_mounted(self.host.files, self.context.instance, self.data_path)
+        from quorate.agents.common import mounts
 
-    def _record_mount(self) -> None:
+        mounts.require_recorded_mount(self.host.files, self.context.instance)
+        # data_path() may run a program, so it is called only if a disk is missing.
+        if missing := mounts.missing_mounts(self.host.files):
+            mounts.require_outside(self.data_path(), missing)
+
+    def _record_mount(self, *, only_if_missing: bool = False) -> None:
+        from quorate.agents.common import mounts
+
+        if only_if_missing and self.host.files.exists(self._marker(mounts.DATA_MOUNT)):
+            return
         try:
             mounts.record_mount(self.host.files, self.context.instance, self.data_path())
         except (OcfError, OSError) as error:
@@ -129,7 +120,7 @@ class Clustered(Filtered):
 
     def _require_listed(self) -> None:
         if self.node() not in self.peers():
-            # Not ERR_CONFIGURED, which would make Pacemaker stop the service on every node.
+            # Return ERR_ARGS, because ERR_CONFIGURED would make Pacemaker stop the service on every node.
             raise OcfError(ERR_ARGS, f"Parameter peers does not list this node ({self.node()})")
 
     def address_for_peers(self) -> str:
@@ -140,36 +131,29 @@ class Clustered(Filtered):
         try:
             return peers.get(self.node(), "")
         except OcfError:
-            # validate-all is also run before Pacemaker has started.
+            # Use the host name, because validate-all may run before Pacemaker has started and can name the node.
             hostname = os.uname().nodename.partition(".")[0]
             return next((address for node, address in peers.items() if node.partition(".")[0] == hostname), "")
 
     def node(self) -> str:
-        try:
-            return super().node()
-        except OcfError:
-            # Run manually without Pacemaker. A single-node service can work without attrd.
-            peers = tuple(self.peers())
-            if len(peers) != 1:
-                raise
-            self.host.use_standalone_attributes(peers[0])
-            return peers[0]
+        return local_node(self.context, self.params)
 
-    def _start(self) -> None:
-        from quorate.agents.common import bans, rebuild
+    def _require_no_ban(self) -> None:
+        """Raise OcfError if this member is banned, or if its ban has just ended and the cause of the ban remains.
 
-        instance = self.context.instance
-        with rebuild.starting(self.host, instance, self.node):
-            obstacle = bans.start_obstacle(
-                self.host, self.name, instance, lambda: self.remaining_cause() or bans.slow_disk(self.data_path())
-            )
-            if obstacle and self._does_majority_run():
-                raise obstacle
-            super()._start()
-        self._record_mount()
+        The error is raised only while a majority of the members runs without this member.
+        """
+        from quorate.agents.common import bans
+
+        ban = bans.read_status(self.host, self.name, self.context.instance)
+        error: OcfError | None = ban.error
+        if ban.has_just_ended and (cause := self.remaining_cause() or bans.slow_disk(self.data_path())):
+            error = OcfError(ERR_GENERIC, cause)
+        if error and self._does_majority_run():
+            raise error
 
     def _does_majority_run(self) -> bool:
-        # A node that is cut off cannot connect to its peers, so only their published states count.
+        # Use the states that the peers have published, because the peers block the connections of a banned member.
         try:
             return 2 * len(self._running_peers()) > len(self.peers())
         except OcfError:
@@ -182,7 +166,10 @@ class Clustered(Filtered):
     # --- hooks for the sentinels
 
     def engine(self) -> Engine | None:
-        """Return what the sentinel needs to cut off a peer, or None if it never does that. Raises OcfError."""
+        """Return the object with which the sentinel cuts off a peer, or None if peers are never cut off.
+
+        Raises OcfError.
+        """
         return None
 
     def data_path(self) -> str:
@@ -190,7 +177,7 @@ class Clustered(Filtered):
         return self.params.text("datadir")
 
     def remaining_cause(self) -> str:
-        """Return why this stopped member would hold up its cluster again if it started, or ""."""
+        """Return why this stopped member would slow down its cluster again if the member started, or ""."""
         return ""
 
     # --- hooks for quorate-recover --rebuild and quorate status
@@ -215,27 +202,87 @@ class Clustered(Filtered):
 
     def missing_safeguard(self) -> str:
         """Describe a configured protection that the serving instance lacks, or return "". Raises OcfError."""
+        return self.filter_problem()
+
+    def filter_problem(self) -> str:
+        """Describe a packet filter that is turned on but not in force, or return ""."""
         if self.is_filter_outdated():
             return "The packet filter is missing or outdated, so outsiders may be able to connect"
         return ""
 
+    # --- hooks of the actions
+
+    def after_reload(self) -> None:
+        """Publish the node attributes that a reload has changed. Must not raise."""
+
+    def end_transfers(self, deadline: Deadline) -> None:
+        """End the state transfers that would delay the server's exit. Must not raise."""
+
+    def found_stopped(self) -> None:
+        """After a probe has found the service stopped, publish what peers need even if it never starts here."""
+
+    def needs_monitor(self) -> bool:
+        """Return whether the depth-0 monitor must run although the service is healthy, e.g. to clear a marker."""
+        return False
+
     # --- actions
+
+    def require_known_state(self) -> None:
+        problem = describe_unknown_format(self.context)
+        if not problem:
+            return
+        if self.context.action != "monitor":
+            raise OcfError(ERR_INSTALLED, problem)
+        # Report a running server as DEGRADED, so that Pacemaker does not stop it.
+        raise OcfError(NOT_RUNNING if self.processes.main() is None else DEGRADED, problem)
+
+    def validate(self) -> None:
+        self.validate_program()
+        self.validate_filter()
+        peers = self.peers()
+        if len({is_ipv6(address) for address in peers.values() if numeric(address)}) > 1:
+            raise OcfError(ERR_CONFIGURED, "Parameter peers mixes IPv4 and IPv6 addresses: use one address family")
+        if self.context.action == "start":
+            self._require_listed()
+        self.require_mounted()
+        self.validate_service()
+
+    def start(self) -> None:
+        from quorate.agents.common import rebuild
+
+        try:
+            with rebuild.starting(self.host, self.context.instance, self.node()):
+                self._require_no_ban()
+                self.load_filter_for_start()
+                # The agent's launch() method runs the election, which decides whether this node bootstraps or joins.
+                self.adopt_or_launch()
+            self._record_mount()
+            record_format(self.context)
+        except (OcfError, OSError) as error:
+            raise self.record_failed_start(error) from None
+        self.record_successful_start()
 
     def reloaded(self) -> None:
         # Elections ignore a node that is not listed, so it must stop. Otherwise a second cluster could form beside it.
         self._require_listed()
-        super().reloaded()
+        self.registration.register()
+        self.reload_filter()
+        self.after_reload()
 
     def may_delay_start(self) -> bool:
-        # An election needs all nodes to start together.
+        # Delay a retry only while a peer is running. If no peer runs, all nodes must start together for the election.
         states = StateStore(self.context).published()
         return any(node != self.node() and state.partition(":")[0] == "run" for node, state in states.items())
 
     def before_stop(self) -> None:
-        # Clear the state first, so that no peer joins a service that is about to stop.
+        self.clear_published_state()
+
+    def clear_published_state(self) -> None:
+        """Clear this node's state attribute, so that no peer joins a service that is about to stop."""
         StateStore(self.context).clear()
 
     def terminate(self, deadline: Deadline) -> None:
+        self.end_transfers(deadline)
         # A suspended member must not resume, even to shut down. A broker that boots at that moment would copy its
         # outdated tables and lose messages. Galera's survivors would disagree on whether it is alive, and then
         # exclude each other, which ends the primary component.
@@ -243,31 +290,33 @@ class Clustered(Filtered):
         if process and process.stopped:
             self.log.warning(f"{self.context.action}: killing {processes.describe([process])}: suspended by a signal")
             self.host.kill(process.pid, processes.SIGKILL)
-        super().terminate(deadline)
+        self.terminate_processes(deadline)
 
     def mark_publish_pending(self) -> None:
         StateStore(self.context).mark_publish_pending()
 
-    def found_stopped(self) -> None:
-        """Hook for a probe that finds the service stopped: publish what peers need even if it never starts here."""
-
     def monitor(self, depth: int) -> Rc:
+        return self.monitor_member(depth)
+
+    def monitor_member(self, depth: int) -> Rc:
+        """Monitor the filter and the service, and publish this node's state if that is still due."""
         if self.context.probe and self.context.node:
             from quorate.lib.ocf import sentinel_client
 
-            # A cleanup causes a probe.
+            # An operator's resource cleanup causes a probe, so a probe asks the sentinel to end this member's ban.
             sentinel_client.ask(self.host, f"pardon {self.name}", RUN_DIR)
-        rc = super().monitor(depth)
+        rc = self.monitor_filter_and_service(depth)
         store = StateStore(self.context)
         if rc == NOT_RUNNING and self.context.probe and self.context.node:
             try:
                 self.found_stopped()
             except OcfError as error:
                 self.log.info(f"monitor: {error.reason}")
-        # The service may have been started by hand, by another agent or by an earlier version.
+        # Probes and deep monitors also record the data's mount point, because the service may have been started by
+        # hand, by another agent or by an earlier version.
         is_thorough = self.context.probe or depth >= 10
-        if rc == SUCCESS and is_thorough and not self.host.files.exists(self._marker(mounts.DATA_MOUNT)):
-            self._record_mount()
+        if rc == SUCCESS and is_thorough:
+            self._record_mount(only_if_missing=True)
         # After a disconnection, mark_connected() publishes the state first.
         if rc == SUCCESS and not self.context.probe and store.is_publish_pending() and not store.is_disconnected():
             store.clear_publish_pending()
@@ -277,4 +326,6 @@ class Clustered(Filtered):
     def is_healthy(self) -> bool:
         # Monitors are skipped while the sentinel reports healthy, but one must run to publish this node's state.
         store = StateStore(self.context)
-        return super().is_healthy() and not store.is_publish_pending() and not store.is_disconnected()
+        if not self.is_service_healthy() or self.is_filter_outdated():
+            return False
+        return not (store.is_publish_pending() or store.is_disconnected() or self.needs_monitor())

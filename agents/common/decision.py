@@ -6,7 +6,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 
-class Step(StrEnum):
+class StartStep(StrEnum):
     """What a starting node does next."""
 
     JOIN = "join"
@@ -17,14 +17,14 @@ class Step(StrEnum):
     REFUSE = "refuse"
 
 
-class Decision(NamedTuple):
+class StartDecision(NamedTuple):
     """The next step, with the *reason* to show to the operator.
 
-    *without* lists the peers that a bootstrap leaves out. *unproven* means that a missing peer may have newer data:
-    a WAIT then needs that peer or the operator, and a BOOTSTRAP is forced.
+    *without* lists the peers that a bootstrap leaves out. *unproven* means that a missing peer may have newer data.
+    With WAIT, the start then needs that peer or the operator's approval. With BOOTSTRAP, the start is a forced one.
     """
 
-    action: Step
+    action: StartStep
     reason: str
     without: tuple[str, ...] = ()
     unproven: bool = False

@@ -14,13 +14,16 @@ from quorate.lib.system.deadline import Deadline
 
 
 class Request(StrEnum):
-    """The kinds of work that a sentinel times. Each value is the subject of a sentence for the operator."""
+    """The kinds of request whose duration a sentinel measures. Each value is used as the subject of a message."""
 
     PLAIN = "plain requests"
-    """They need only the network and the CPU of the node that answers."""
+    """Plain requests need only the network and the CPU of the node that answers."""
     CAUSAL_READ = "causal reads"
     LED_QUEUE = "requests to a queue that it leads"
-    """They go through the observer's own broker, so they show whether the observer's clients wait."""
+    """Requests to a queue that the peer leads.
+
+    The sentinel sends them through its own node's broker, so they show whether the clients of that broker wait.
+    """
     ALARM = "publishers, which its alarm blocks,"
     REPLICATION = "packets on its replication links"
     HEARTBEAT = "heartbeats"
@@ -50,11 +53,11 @@ class Confirmation:
     """The state of a member at one moment.
 
     Attributes:
-        is_current: It belongs to the cluster that has all acknowledged data, and lacks none of that data.
+        is_current: The member is in the cluster that has all acknowledged data, and has all of that data itself.
         identity: The name by which the other members know its process, if they need one.
-        task: Why it may lag without being sick, such as "runs a schema change", or "".
-        clients_wait: Its real clients wait for something that the readiness check does not need.
-        detail: What it knows about its own delay, for the operator, or "".
+        task: Why the member may lag although it is healthy, such as "runs a schema change", or "".
+        clients_wait: The member's real clients are blocked, although the readiness check may pass.
+        detail: What the member reports about its own delay, for the operator, or "".
     """
 
     is_current: bool
@@ -69,7 +72,8 @@ class Engine:
     """The sentinel's access to the local member of one cluster. The probes run in threads of their own.
 
     Attributes:
-        nodes: The configured members of which a majority can carry on with all data. Empty if none can be spared.
+        nodes: The configured members. Any majority of them can continue with all data. Empty if the cluster cannot lose
+            a member.
         replication_ports: The TCP ports on which the members connect to each other.
         client_ports: The TCP ports of its clients.
         serves_hypervisors: Some of those clients come through proxies that no sentinel steers.
@@ -99,10 +103,10 @@ class Engine:
         raise NotImplementedError
 
     def cut_off(self, node: str, remaining: Collection[str]) -> None:
-        """Go on without the member on *node*, whose connections are closed, before it times out. Raises OSError.
+        """Remove the member on *node* without waiting for a timeout. Its connections are closed. Raises OSError.
 
         *remaining* has the identities of all other members.
         """
 
     def readmit(self) -> None:
-        """Undo whatever :meth:`cut_off` has left that would hinder the member's return."""
+        """Undo the changes of :meth:`cut_off` that would keep the member from rejoining."""

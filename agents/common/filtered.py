@@ -10,7 +10,7 @@ listen in the place of the service.
 from __future__ import annotations
 
 from quorate import __version__
-from quorate.agents.common.packet_filter.record import FILTER_RECORD, TABLE, Record
+from quorate.agents.common.filter_record import FILTER_RECORD, TABLE, Record
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Parameter
 from quorate.lib.ocf.params import TRUE
@@ -25,14 +25,14 @@ if TYPE_CHECKING:
 
 
 def packet_filter_parameter(shortdesc: str, effect: str) -> Parameter:
-    """Declare the switch. *effect* says in whole sentences what the filter does for this service."""
+    """Declare ``packet_filter``. *effect* says in whole sentences what the filter does for this service."""
     return Parameter(
         "packet_filter",
         "boolean",
         "false",
         shortdesc=shortdesc,
-        longdesc=f"{effect} The rules are in the nftables table {TABLE}, which survives a flush of the host's "
-        "firewall, and they remain after a stop. A topology turns this on by default.",
+        longdesc=f"{effect} The rules are in the nftables table {TABLE.strip()}, which survives a flush of the "
+        "host's firewall, and they remain after a stop. A topology turns this on by default.",
         reloadable=True,
         fill="true",
         safest="true",
@@ -50,7 +50,10 @@ PACKET_FILTER_SOURCES = Parameter(
 
 
 class Filtered(Daemon):
-    """A daemon whose :meth:`guards` are in force while its parameter ``packet_filter`` is true, if it has one."""
+    """A daemon whose ports are restricted to the hosts and accounts that :meth:`guards` returns.
+
+    The restriction applies only if the agent has the parameter ``packet_filter``, and that parameter is true.
+    """
 
     # Whether an outsider could read or change all data, so that the service must not start without the filter.
     needs_filter = False
@@ -64,7 +67,7 @@ class Filtered(Daemon):
         return {}
 
     def guards(self) -> list[PortGuard]:
-        """Return who may use each port. Raises OcfError or OSError."""
+        """Return the hosts and accounts that may use each port. Raises OcfError or OSError."""
         return []
 
     def filter_settings(self) -> list[str]:
@@ -72,7 +75,10 @@ class Filtered(Daemon):
         return []
 
     def may_run_here(self) -> bool:
-        """Return false on a node that Pacemaker only probes. Raises OcfError."""
+        """Return false if this resource is not meant to run on this node, so Pacemaker only probes it.
+
+        Raises OcfError.
+        """
         return self.node() in self.peers()
 
     # --- for guards()
@@ -91,7 +97,7 @@ class Filtered(Daemon):
         return sorted(admitted)
 
     def root_and(self, *users: str) -> list[int]:
-        """Return the uids of root and of those *users* that exist. Raises OcfError if none does."""
+        """Return the uids of root and of those *users* that exist. Raises OcfError if no such user exists."""
         uids = {uid for uid in map(self.host.user_id, users) if uid is not None}
         if not uids:
             raise OcfError(ERR_INSTALLED, f"There is no user {users[0]} on this host")
@@ -130,7 +136,8 @@ class Filtered(Daemon):
 
         table = FilterTable(self.host, self.context.instance, deadline)
         if self.has_packet_filter():
-            # If the configuration changes in between, the next monitor sees that.
+            # Read the inputs before computing the guards. If the configuration changes between the two steps, the next
+            # monitor then finds the filter outdated.
             inputs = self._filter_inputs()
             table.set_guards(self.guards(), peers=self.params.get("peers", ""), inputs=inputs)
         else:
@@ -139,11 +146,39 @@ class Filtered(Daemon):
     # --- actions
 
     def validate(self) -> None:
-        super().validate()
+        self.validate_program()
+        self.validate_filter()
+        self.validate_service()
+
+    def start(self) -> None:
+        try:
+            self.load_filter_for_start()
+            self.adopt_or_launch()
+        except (OcfError, OSError) as error:
+            raise self.record_failed_start(error) from None
+        self.record_successful_start()
+
+    def reloaded(self) -> None:
+        self.registration.register()
+        self.reload_filter()
+
+    def monitor(self, depth: int) -> Rc:
+        return self.monitor_filter_and_service(depth)
+
+    def is_healthy(self) -> bool:
+        # Report an outdated filter as unhealthy. The sentinel then grants no health lease, so the next real monitor
+        # runs and restores the filter.
+        return self.is_service_healthy() and not self.is_filter_outdated()
+
+    # --- their steps
+
+    def validate_filter(self) -> None:
+        """During ``validate-all``, raise OcfError if the parameters do not describe a valid filter."""
         if self.context.action == "validate-all" and self.has_packet_filter():
             self.guards()
 
-    def _start(self) -> None:
+    def load_filter_for_start(self) -> None:
+        """Load the filter. Raises OcfError or OSError only if the service must not start without the filter."""
         from quorate.agents.common.packet_filter.table import NotHeld
 
         try:
@@ -151,20 +186,19 @@ class Filtered(Daemon):
         except (OcfError, OSError) as error:
             if self.needs_filter and self.has_packet_filter() and not isinstance(error, NotHeld):
                 raise
-            # The monitor tries again, and reports the cause.
+            # The next monitor tries to load the filter again, and reports why that fails.
             self.log.warning(f"start: {error}")
-        super()._start()
 
-    def reloaded(self) -> None:
-        super().reloaded()
-        # A failed reload would restart all instances at once. The monitor tries again, and reports the cause.
+    def reload_filter(self) -> None:
+        """Apply changed parameters to the filter. Never raises: a failed reload would restart all instances at once."""
         self.processes.best_effort("updating the packet filter", lambda: self._update_filter(self.deadline), 0.5)
 
-    def monitor(self, depth: int) -> Rc:
-        # This comes first, because a service that is not ready may listen too. The probe after a boot also gets here,
-        # which protects the ports of a node in standby.
+    def monitor_filter_and_service(self, depth: int) -> Rc:
+        """Restore the filter, and then monitor the service. A running service without its filter is DEGRADED."""
+        # Restore the filter before checking the service, because a service that fails its check may still listen. The
+        # probe after a boot also restores the filter, which protects the ports of a node in standby.
         problem = self._restore_filter()
-        rc = super().monitor(depth)
+        rc = self.monitor_service(depth)
         if problem and rc != NOT_RUNNING:
             raise OcfError(DEGRADED, problem)
         return rc
@@ -179,7 +213,3 @@ class Filtered(Daemon):
             self.log.warning(f"{self.context.action}: cannot load the packet filter: {error}")
             return str(error)
         return ""
-
-    def is_healthy(self) -> bool:
-        # Without a health lease, the next monitor runs and restores the filter.
-        return super().is_healthy() and not self.is_filter_outdated()

@@ -1,8 +1,8 @@
-"""Tell a data disk that is not mounted from a new one.
+"""Distinguish a data disk that is not mounted from a new, empty disk.
 
 Below an unmounted mount point there is an empty directory, or the database that a package has created. A server that
 started there would join as a new member, or begin an empty cluster. So the mount point is recorded outside the disk.
-A disk that was replaced is mounted, and needs nothing from this module.
+A replacement disk that is mounted at the same point passes this check.
 """
 
 # The depth-0 monitor loads this module, so functions import what it does not need.
@@ -17,7 +17,7 @@ from quorate.lib.rc import ERR_ARGS, OcfError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Iterator
 
     from quorate.lib.system.host import Files
 
@@ -41,26 +41,29 @@ def record_mount(files: Files, instance: str, path: str) -> None:
         files.write(DATA_MOUNT.path(instance), os.fsencode(max(points, key=len)) + b"\n")
 
 
-def require_mounted(files: Files, instance: str, data_path: Callable[[], str]) -> None:
-    """Raise OcfError(ERR_ARGS) if the disk with the data is not mounted. Raises OSError.
-
-    *data_path* returns the data directory. It may run a program, so it is called only if a disk is missing.
-    """
-    mounted = ["/", *_mount_points(files, MOUNTED)]
+def require_recorded_mount(files: Files, instance: str) -> None:
+    """Raise OcfError(ERR_ARGS) if the disk that held the data at the last start is not mounted. Raises OSError."""
     record = DATA_MOUNT.path(instance)
     recorded = os.fsdecode(_read(files, record)).removesuffix("\n")
-    if recorded and recorded not in mounted:
+    if recorded and recorded not in ("/", *_mount_points(files, MOUNTED)):
         raise OcfError(ERR_ARGS, f"{recorded} is not mounted: mount it. If it is no longer used, delete {record}")
-    for point, source in _configured_mounts(files):
-        real_point = os.path.realpath(point)
-        if real_point in mounted:
-            continue
-        if _is_below(data_path(), point) or _is_below(os.path.realpath(data_path()), real_point):
+
+
+def missing_mounts(files: Files) -> list[tuple[str, str]]:
+    """Return each configured mount point that is not mounted, with the file that configures it. Raises OSError."""
+    mounted = ["/", *_mount_points(files, MOUNTED)]
+    return [(point, source) for point, source in _configured_mounts(files) if os.path.realpath(point) not in mounted]
+
+
+def require_outside(data_path: str, missing: list[tuple[str, str]]) -> None:
+    """Raise OcfError(ERR_ARGS) if *data_path* is below one of the :func:`missing_mounts`."""
+    for point, source in missing:
+        if _is_below(data_path, point) or _is_below(os.path.realpath(data_path), os.path.realpath(point)):
             raise OcfError(ERR_ARGS, f"{point} is not mounted: mount it. If it is no longer used, correct {source}")
 
 
 def _configured_mounts(files: Files) -> Iterator[tuple[str, str]]:
-    """Yield each mount point that the administrator has configured, and the file that does so."""
+    """Yield each mount point that the administrator has configured, and the file that configures it."""
     for point in _mount_points(files, FSTAB):
         yield point, FSTAB
     for name in files.listdir(UNIT_DIRECTORY) if files.exists(UNIT_DIRECTORY) else ():

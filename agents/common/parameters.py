@@ -1,8 +1,10 @@
-"""Parameter declarations that several agents share."""
+"""Parameters that several agents share."""
 
 from __future__ import annotations
 
 from quorate.lib.ocf.declare import Parameter
+from quorate.lib.rc import ERR_CONFIGURED, OcfError
+from quorate.lib.system.addresses import ANY_IPV4, ANY_IPV6, parse_host
 
 CERTIFICATE_DAYS = Parameter(
     "certificate_days",
@@ -136,3 +138,21 @@ def log_parameter(default: str, what: str, *, reloadable: bool = True) -> Parame
     """Declare ``log``. *what* begins its description, e.g. "Apache's error log"."""
     longdesc = f"{what}. Its last lines are reported if a start fails."
     return Parameter("log", default=default, shortdesc="Log file", longdesc=longdesc, reloadable=reloadable)
+
+
+def parse_peers(text: str) -> dict[str, str]:
+    """Parse the ``peers`` parameter into ``{node: address}``, keeping its order. Raises OcfError(ERR_CONFIGURED)."""
+    peers: dict[str, str] = {}
+    for pair in text.split():
+        name, equals, address = pair.partition("=")
+        if not (name and equals and address):
+            raise OcfError(ERR_CONFIGURED, f"Parameter peers must contain name=address pairs, not '{pair}'")
+        if name in peers:
+            raise OcfError(ERR_CONFIGURED, f"Parameter peers lists {name} twice")
+        try:
+            peers[name] = parse_host(address)
+        except ValueError as error:
+            raise OcfError(ERR_CONFIGURED, f"Parameter peers has an invalid address for {name}: {error}") from None
+        if peers[name] in (ANY_IPV4, ANY_IPV6):
+            raise OcfError(ERR_CONFIGURED, f"Parameter peers needs the address of {name}, not the wildcard {address}")
+    return peers

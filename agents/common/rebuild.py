@@ -97,14 +97,11 @@ def data_lock(host: Host, resource: str, timeout: float, busy: str) -> Iterator[
         OcfError: ERR_GENERIC with the message *busy*, after waiting for *timeout* seconds.
     """
     host.files.make_dir(RUN_DIR, 0o700)
-    deadline = Deadline(host.clock, timeout)
-    while True:
-        unlock = host.files.try_lock(DATA_LOCK.path(resource))
-        if unlock is not None:
+    for _ in Deadline(host.clock, timeout).polls(POLL_INTERVAL):
+        if unlock := host.files.try_lock(DATA_LOCK.path(resource)):
             break
-        if deadline.passed():
-            raise OcfError(ERR_GENERIC, busy)
-        host.clock.sleep(POLL_INTERVAL)
+    else:
+        raise OcfError(ERR_GENERIC, busy)
     try:
         yield
     finally:
@@ -112,11 +109,11 @@ def data_lock(host: Host, resource: str, timeout: float, busy: str) -> Iterator[
 
 
 @contextmanager
-def starting(host: Host, resource: str, node: Callable[[], str]) -> Iterator[None]:
-    """Keep a rebuild away during a start. Raises OcfError if one is in progress or was interrupted."""
+def starting(host: Host, resource: str, node: str) -> Iterator[None]:
+    """Prevent a rebuild while a start runs. Raises OcfError if a rebuild is in progress or was interrupted."""
     with data_lock(host, resource, START_LOCK_TIMEOUT, f"{COMMAND} is moving this node's data aside: wait for it"):
         if host.files.exists(REBUILDING.path(resource)):
-            raise advise_rebuild("A rebuild of this node was interrupted", resource, node(), certain=True)
+            raise advise_rebuild("A rebuild of this node was interrupted", resource, node, certain=True)
         yield
 
 
@@ -148,8 +145,8 @@ def destination(host: Host, replica: Replica, directory: str = "") -> str:
 def require_access(host: Host, replica: Replica, target: str) -> None:
     """Raise OcfError if the account cannot move a part of the data to *target*, or delete it if that is "".
 
-    Root may have left files among the data. Without this check, they would end a rebuild after it has stopped the
-    server. Raises OSError.
+    Root may have left files among the data. Without this check, such files would make a rebuild fail after it has
+    already stopped the server. Raises OSError.
     """
     if not replica.paths:
         return
@@ -170,7 +167,7 @@ def require_free_space(host: Host, replica: Replica, target: str) -> None:
     """Raise OcfError unless the old data, in *target*, and a new copy of the same size both fit. Raises OSError."""
     if not replica.paths:
         return
-    # du also prints a total if it could not read some directory.
+    # Use du's total even if du fails, because du prints a total even if it could not read some directory.
     result = _run(host, replica, ["du", "-scxB1", "--", *replica.paths], MEASURE_TIMEOUT)
     size, _, label = result.out.strip().rpartition("\n")[2].partition("\t")
     if not size.isdecimal() or label != "total":

@@ -11,7 +11,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, NamedTuple
 
 from quorate.agents.common import timeline as timelines
-from quorate.agents.common.decision import Decision, Step
+from quorate.agents.common.decision import StartDecision, StartStep
 from quorate.agents.common.timeline import Survey, Timeline
 from quorate.lib.ocf.declare import NodeAttribute, StateFile
 from quorate.lib.rc import ERR_GENERIC, OcfError
@@ -84,7 +84,7 @@ class DataState(NamedTuple):
         return self.condition in (Condition.EMPTY, Condition.ERASED) or timelines.can_follow(own, position, target)
 
 
-class Report(NamedTuple):
+class RecoveryReport(NamedTuple):
     """A node's configured peers, its timeline, and what its last start attempt found in the datadir.
 
     *was_member* is false for a new or reinstalled node, whose empty timeline proves nothing.
@@ -99,7 +99,7 @@ class Report(NamedTuple):
         return f"{','.join(self.peers)}|{timelines.encode(self.timeline)}|{self.data.encode()}|{self.was_member:d}"
 
     @classmethod
-    def decode(cls, text: str) -> Report:
+    def decode(cls, text: str) -> RecoveryReport:
         """Parse the output of :meth:`encode`. Raises ValueError."""
         peers, timeline, data, was_member = text.split("|")
         return cls(tuple(peers.split(",")), timelines.decode(timeline), DataState.decode(data), was_member == "1")
@@ -109,7 +109,7 @@ class Approval(NamedTuple):
     """The operator approves a start without *nodes*, and accepts losing what only they have.
 
     It is valid until *expires* (seconds since the epoch), and only while the state that the operator was shown still
-    holds: *data* is the state to start from. RabbitMQ has no positions, so there it is empty.
+    holds: *data* is the state to start from. For RabbitMQ, which has no sequence numbers, *data* is empty.
     """
 
     nodes: tuple[str, ...]
@@ -131,12 +131,12 @@ def recovery_advice(resource: str) -> str:
     return f". Run: {COMMAND} {resource}"
 
 
-def read_reports(host: Host, resource: str) -> dict[str, Report]:
+def read_reports(host: Host, resource: str) -> dict[str, RecoveryReport]:
     """Return the report of each node that has published a valid one. Raises OcfError if attrd does not answer."""
     reports = {}
     for node, text in host.attributes.all(REPORT_ATTRIBUTE.name(resource)).items():
         try:
-            reports[node] = Report.decode(text)
+            reports[node] = RecoveryReport.decode(text)
         except ValueError:
             continue
     return reports
@@ -190,7 +190,8 @@ class RecoveryState:
 
     def mark_running(self) -> None:
         """Record that this node is a member, restoring a lost copy of its timeline, and publish the report."""
-        # A full disk must not fail a running service. Every change of the timeline was stored before the start.
+        # Ignore a write error, because a full disk must not fail a running service. Every change of the timeline was
+        # already stored before the start.
         with suppress(OSError):
             self._write(self.timeline())
         self.publish()
@@ -200,15 +201,18 @@ class RecoveryState:
         self._data = data or DataState()
         self._host.attributes.set(REPORT_ATTRIBUTE.name(self._resource), self._report().encode())
 
-    def _report(self) -> Report:
-        return Report(self._peers, self.timeline(), self._data, bool(self._copies()))
+    def _report(self) -> RecoveryReport:
+        return RecoveryReport(self._peers, self.timeline(), self._data, bool(self._copies()))
 
-    def _reports(self) -> dict[str, Report]:
+    def _reports(self) -> dict[str, RecoveryReport]:
         reports = {**read_reports(self._host, self._resource), self._node: self._report()}
         return {node: report for node, report in reports.items() if node in self._peers}
 
     def timelines(self) -> dict[str, Timeline]:
-        """Return each node's timeline. Call it after reading the node states, which are published after these."""
+        """Return each node's timeline.
+
+        Call this after reading the node states, because a node publishes its timeline before its state.
+        """
         return {node: report.timeline for node, report in self._reports().items()}
 
     def timeline_of(self, nodes: Iterable[str]) -> Timeline:
@@ -258,8 +262,8 @@ class RecoveryState:
         """Return the error for a start that only the operator can unblock. Keep *cause* short: crm_mon truncates."""
         return OcfError(ERR_GENERIC, cause + recovery_advice(self._resource))
 
-    def timeout_error(self, decision: Decision, seconds: float, obstacle: str = "") -> OcfError:
+    def timeout_error(self, decision: StartDecision, seconds: float, obstacle: str = "") -> OcfError:
         """Return the error for a start that gives up after *seconds*. *obstacle* replaces the decision's reason."""
-        if decision.action is Step.WAIT and decision.unproven:
+        if decision.action is StartStep.WAIT and decision.unproven:
             return self.needs_operator(decision.reason)
         return OcfError(ERR_GENERIC, f"Could not join or bootstrap in {seconds:.0f} s: {obstacle or decision.reason}")

@@ -1,8 +1,9 @@
-"""Find the session that others wait for in what a database server reports. There is no I/O here.
+"""Find the session that blocks other sessions, from a database server's process list and locks. There is no I/O here.
 
 Invariants:
     1. A session is named only if the server lists it as holding a lock, or as running a schema change.
-    2. Nothing is copied from the text of a statement. Its kind comes from a fixed list, and tables from the locks.
+    2. Nothing is copied from the text of a statement. The kind of statement comes from a fixed list, and the table
+       names come from the locks.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from quorate.lib.untrusted import printable
 APPLIER = "system user"
 MAX_NAME = 64
 _SCHEMA_CHANGES = ("ALTER", "CREATE", "DROP", "RENAME", "TRUNCATE", "OPTIMIZE", "REPAIR", "ANALYZE")
-# These wait even for a transaction that has only read the table.
+# These statements wait for any open transaction that has used the table, even if the transaction has only read it.
 _EXCLUSIVE_STATEMENTS = (*_SCHEMA_CHANGES, "LOCK", "FLUSH")
 _VERBS = (*_EXCLUSIVE_STATEMENTS, "SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE", "LOAD", "CALL", "COMMIT", "BACKUP")
 _MODIFIERS = r"(?:\s+(?:ONLINE|IGNORE|UNIQUE|FULLTEXT|OR|REPLACE))*"
@@ -36,14 +37,15 @@ _TABLE_LOCKS = {
     "EXCLUSIVE": "exclusive lock",
 }
 _TABLE_WAIT = re.compile(r"Waiting for table (metadata lock|level lock|flush)")
-# An applier gets this state once it has found that it may not abort the holder of LOCK TABLES (MariaDB 10.11).
+# The process list shows this state for a Galera applier that must wait for a session which holds LOCK TABLES (MariaDB
+# 10.11).
 _APPLIER_WAIT = "Waiting to execute in isolation"
 _GALERA_WAIT = re.compile(r"Waiting for (certification|TOI DDL|flow control)")
 _COMMIT_WAIT = re.compile(rf"Waiting for (backup|global read|commit) lock|{_GALERA_WAIT.pattern}")
 
 
 @dataclass(frozen=True)
-class Session:
+class SqlSession:
     """A row of the process list. It has been running *statement*, or been idle if that is "", for *seconds*."""
 
     id: int
@@ -55,24 +57,24 @@ class Session:
 
     @property
     def kind(self) -> str:
-        """The kind of its statement, such as ``ALTER TABLE``, or "" if that is not a known one."""
+        """The kind of the session's statement, such as ``ALTER TABLE``, or "" if the kind is not known."""
         match = _KIND.match(_COMMENT.sub(" ", self.statement))
         return " ".join(filter(None, match.groups())).upper() if match else ""
 
     @property
     def changes_schema(self) -> bool:
-        """Whether it runs a schema change. CREATE TEMPORARY TABLE and ANALYZE SELECT are none, and have no target."""
+        """Whether the session runs a schema change. CREATE TEMPORARY TABLE and ANALYZE SELECT do not count."""
         verb, _, target = self.kind.partition(" ")
         return verb in _SCHEMA_CHANGES and bool(target) and not self.waits_to_commit
 
     @property
     def waits_for_table(self) -> bool:
-        """Whether it waits for a lock on a whole table."""
+        """Whether the session waits for a lock on a whole table."""
         return bool(_TABLE_WAIT.match(self.state)) or (self.user == APPLIER and self.state == _APPLIER_WAIT)
 
     @property
     def waits_to_commit(self) -> bool:
-        """Whether it waits for something that holds up every write on the server."""
+        """Whether the session waits for something that blocks every write on the server."""
         return bool(_COMMIT_WAIT.match(self.state))
 
 
@@ -97,9 +99,12 @@ class RowWait:
 
 @dataclass(frozen=True)
 class Blocker:
-    """A *session* that others wait for, because of its *action* on *table*, or on the server if that is ""."""
+    """A *session* that blocks other sessions with its *action* on *table*.
 
-    session: Session
+    If *table* is "", it blocks the whole server.
+    """
+
+    session: SqlSession
     action: str
     table: str = ""
 
@@ -115,9 +120,9 @@ class Blocker:
 
 
 def find_blocker(
-    waiters: Sequence[Session], sessions: Sequence[Session], locks: Sequence[Lock], row_waits: Sequence[RowWait]
+    waiters: Sequence[SqlSession], sessions: Sequence[SqlSession], locks: Sequence[Lock], row_waits: Sequence[RowWait]
 ) -> Blocker | None:
-    """Return the one of *sessions* at the head of the queue in which *waiters* stand, if the server shows it."""
+    """Return the session that directly or indirectly blocks *waiters*, if the server shows it among *sessions*."""
     by_id = {session.id: session for session in sessions}
     granted = [lock for lock in locks if lock.session in by_id]
     granted.sort(key=lambda lock: (lock.mode not in _TABLE_LOCKS, -by_id[lock.session].seconds))
@@ -136,29 +141,34 @@ def find_blocker(
     return min(blockers, key=lambda blocker: blocker.session.id in waiting, default=None)
 
 
-def _global_locks(held: Sequence[tuple[Session, Lock]]) -> Iterator[Blocker]:
+def _global_locks(held: Sequence[tuple[SqlSession, Lock]]) -> Iterator[Blocker]:
     for session, lock in held:
         if not lock.database and lock.mode in _GLOBAL_LOCKS:
             yield Blocker(session, _GLOBAL_LOCKS[lock.mode])
 
 
-def _schema_changes(sessions: Sequence[Session], held: Sequence[tuple[Session, Lock]]) -> Iterator[Blocker]:
-    """Galera commits nothing while it runs a schema change (total order isolation)."""
+def _schema_changes(sessions: Sequence[SqlSession], held: Sequence[tuple[SqlSession, Lock]]) -> Iterator[Blocker]:
+    """Find the sessions that run a schema change, during which Galera commits nothing (total order isolation)."""
     for session in sorted(sessions, key=lambda session: -session.seconds):
         if session.changes_schema and session.seconds:
             tables = (f"{lock.database}.{lock.table}" for holder, lock in held if holder is session and lock.table)
             yield Blocker(session, session.kind, next(tables, ""))
 
 
-def _table_blockers(waiter: Session, held: Sequence[tuple[Session, Lock]]) -> Iterator[Blocker]:
-    """MariaDB does not list the lock that a session waits for, so compare the locks with the names in its statement."""
+def _table_blockers(waiter: SqlSession, held: Sequence[tuple[SqlSession, Lock]]) -> Iterator[Blocker]:
+    """Find the sessions whose table locks block a waiting session.
+
+    MariaDB does not list the lock that a session waits for. So the granted locks are compared with the table names in
+    the waiting session's statement.
+    """
     names = {waiter.database, *re.findall(r"[\w$]+", waiter.statement), *waiter.statement.split("`")}
     kind = waiter.kind
     for session, lock in held:
         if not lock.table or session is waiter:
             continue
         if waiter.user == APPLIER:
-            # It has no default database, and shows a statement only if the write set includes one.
+            # Match only the table name for an applier. An applier has no default database, and shows a statement only
+            # if the write set includes one.
             is_wanted = lock.table in names or not waiter.statement
         else:
             is_wanted = {lock.database, lock.table} <= names or (kind.startswith("FLUSH") and bool(session.statement))

@@ -8,17 +8,9 @@ pool reconnects, and the load balancer picks another server.
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from contextlib import suppress
-from typing import TYPE_CHECKING
-
 from quorate.lib.ocf.daemon import Daemon
-from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.port_block import PortBlock
-
-if TYPE_CHECKING:
-    from quorate.lib.system.host import Clock
 
 # In seconds. InnoDB refreshes information_schema.innodb_trx only if it has not been read for 0.1 s.
 TRANSACTION_CACHE_TIME = 0.1
@@ -32,12 +24,10 @@ def client_port_block(agent: Daemon) -> PortBlock:
     return PortBlock(agent.host, agent.log, context.instance, port, "", lifetime=context.timeout, loopback=True)
 
 
-def close_idle_connections(close: Callable[[float, Deadline], None], clock: Clock, deadline: Deadline) -> None:
-    """Call *close* with the seconds for which a connection must have been idle. Never raises.
+def required_idle_time(deadline: Deadline) -> float:
+    """Return the seconds for which a connection must have been idle before it is closed.
 
     A short pause may be the one between a pool's ping and the request. So the required idle time starts at
     LONGEST_IDLE_TIME, and shrinks towards the *deadline*, after which busy clients would get errors anyway.
     """
-    with suppress(HealthCheckError):
-        close(LONGEST_IDLE_TIME * deadline.remaining() / deadline.length, deadline)
-    clock.sleep(TRANSACTION_CACHE_TIME)
+    return LONGEST_IDLE_TIME * deadline.remaining() / deadline.length

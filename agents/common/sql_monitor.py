@@ -1,7 +1,8 @@
 """The database login of the ``galera`` and ``ndb-sql`` agents.
 
-The depth-0 monitor uses our own small probe, and everything else uses PyMySQL. Only that monitor's check can find a
-running server dead, so a broken library restarts nothing. Nor does it prevent a start: the probe then stands in for it.
+The depth-0 monitor uses our own small probe, and everything else uses PyMySQL. Only the depth-0 check can make
+Pacemaker restart a running server, so a broken PyMySQL causes no restart. If PyMySQL cannot be imported, a start also
+uses the small probe.
 """
 
 # A depth-0 monitor imports neither PyMySQL nor, without a credentials_file, the parser of option files.
@@ -15,14 +16,14 @@ from quorate.lib.rc import DEGRADED, ERR_ARGS, OcfError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.lib.ocf.agent import Context
+    from quorate.lib.ocf.agent import ActionContext
     from quorate.lib.ocf.params import Params
     from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.host import Host
 
 REPAIR = "run 'mariadb < /etc/quorate/accounts.sql'"
-# The actions that run the depth-0 monitor. So does the sentinel's health check, as "monitor", because it stands in for
-# it. The depth-10 monitor begins with it.
+# The actions that run the depth-0 monitor. The sentinel's health check also runs as "monitor", and the depth-10 monitor
+# begins with the depth-0 check.
 MONITOR_ACTIONS = ("monitor", "notify")
 
 
@@ -64,13 +65,14 @@ class SqlMonitor:
     def query(self, statement: str, deadline: Deadline, *, multi_statements: bool = False) -> list[list[str]]:
         """Return the rows of *statement*. *multi_statements* needs PyMySQL: see :func:`mysql_client.query`.
 
-        Raises HealthCheckError. A ``mysql.LoginRefused`` names the account and the fix, also for one of its limits.
+        Raises HealthCheckError. A ``mysql.LoginRefused`` names the account and the fix, also if the account has reached
+        a limit.
         """
         fix = f"correct {self._path} (parameter credentials_file)" if self._path else "set parameter credentials_file"
         try:
             user, password = self._credentials()
         except OcfError as error:
-            # Connect anyway: an unusable file must not hide a server that is dead or hung.
+            # Try to connect even if credentials_file is unusable, so that a dead or hung server is still detected.
             user = self._user
             password = b""
             fix = error.reason
@@ -89,7 +91,7 @@ class SqlMonitor:
             refusal.detail = f"Monitor login refused: {fix}; account {user}@localhost, {error.detail}"
             raise refusal from None
 
-    def validate(self, context: Context, deadline: Deadline) -> None:
+    def validate(self, context: ActionContext, deadline: Deadline) -> None:
         """Raise OcfError (ERR_ARGS or ERR_PERM) if the file is unusable, or a running server refuses the login.
 
         A start only warns, because socket authentication may still work.

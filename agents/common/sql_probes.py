@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
 FULL_SIZED_READ = f"SELECT '{'x' * 1500}' AS padding"
-"""Both the statement and its result fill a packet."""
+"""Both the statement and its result fill a whole packet, so that the probe notices an MTU problem."""
 
 
 @contextmanager

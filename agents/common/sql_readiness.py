@@ -20,16 +20,18 @@ ACCOUNT = "quorate_readiness"
 TABLE = "quorate_readiness.writes"
 # Each node has its own row, so that the checks never conflict in Galera's certification.
 WRITE = f"INSERT INTO {TABLE} (node, checks) VALUES (X'{{node}}', 1) ON DUPLICATE KEY UPDATE checks = checks + 1"
-# Without a limit, the writes would wait for a lock long after the check has gone, and pile up.
+# Limit the test write's wait for locks. Otherwise the writes of checks that have timed out would pile up.
 LIMIT_WAITS = "SET SESSION autocommit = 1, lock_wait_timeout = {seconds}, innodb_lock_wait_timeout = {seconds}"
 LOCK_WAIT_TIMEOUT = 1205
-# The account's MAX_USER_CONNECTIONS. Only unfinished test writes can reach it. Any other limit is not ours.
+# MAX_USER_CONNECTIONS of the readiness check's database account. Only unfinished test writes can reach this limit.
+# Quorate sets no other limit on the account.
 CONNECTIONS = 8
 PILED_UP = f"'max_user_connections' resource (current value: {CONNECTIONS})"
-# No such database, table or column, no privilege for it, or a further column that needs a value.
+# The MySQL errors that mean that the test table is not set up: the database, the table or a column is missing, the
+# account lacks a privilege, or an additional column needs a value.
 NOT_SET_UP = (1044, 1049, 1054, 1142, 1143, 1146, 1364)
 SET_UP = "run 'quorate config render', install.sh and accounts.sql again"
-# Seconds for the server to say why a write waits. They delay the verdict.
+# Seconds for the queries that find out why the test write waits. These queries delay the check's result.
 DIAGNOSIS_TIMEOUT = 0.5
 
 
@@ -43,7 +45,7 @@ def commit_write(agent: Daemon, evidence: str, deadline: Deadline) -> str:
     Raises:
         Unverified: The resource is unmanaged, or the account or its table is unusable.
         OcfError: DEGRADED, if the server refuses the write.
-        HealthCheckError: It does not answer. :class:`WriteWaits` if the write does not finish in time.
+        HealthCheckError: The server does not answer. :class:`WriteWaits` if the write does not finish in time.
     """
     path = agent.params.text("readiness_file")
     try:
@@ -82,7 +84,7 @@ def explain_wait(agent: Daemon, error: WriteWaits, find_cause: Callable[[str, De
     return OcfError(DEGRADED, with_disk_state(agent, cause or f"{error.detail}, and no blocking session was found"))
 
 
-def disk_shortage(agent: Daemon) -> str:
+def disk_problem(agent: Daemon) -> str:
     """Say that the file system of the parameter ``datadir`` lacks space or inodes or is read-only, or return ""."""
     datadir = agent.params.text("datadir")
     try:
@@ -93,5 +95,5 @@ def disk_shortage(agent: Daemon) -> str:
 
 
 def with_disk_state(agent: Daemon, problem: str) -> str:
-    """Return *problem*, which may be "", after the :func:`disk_shortage` if there is one."""
-    return ". ".join(filter(None, (disk_shortage(agent), problem)))
+    """Return *problem*, which may be "", after the :func:`disk_problem` if there is one."""
+    return ". ".join(filter(None, (disk_problem(agent), problem)))

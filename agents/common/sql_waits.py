@@ -1,4 +1,6 @@
-"""Ask a database server what its statements wait for. It is only read, and only after a failed write or for a status.
+"""Ask a database server what its statements wait for.
+
+This changes nothing, and runs only after a failed write or for a status.
 
 :mod:`quorate.agents.common.sql_blockers` has the rules.
 """
@@ -8,12 +10,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from quorate.agents.common.sql_blockers import APPLIER, Lock, RowWait, Session, find_blocker
+from quorate.agents.common.sql_blockers import APPLIER, Lock, RowWait, SqlSession, find_blocker
 from quorate.agents.common.sql_monitor import SqlMonitor
 from quorate.lib.probes.mysql import SqlError
 from quorate.lib.system.deadline import Deadline
 
-# Seconds from which a client's wait is worth a report.
+# A client's wait is reported if it lasts at least this many seconds.
 LONG_WAIT = 3
 SESSIONS = (
     "SELECT id, user, IFNULL(time, 0), state, LEFT(info, 16000), db FROM information_schema.processlist"
@@ -24,9 +26,10 @@ UNKNOWN_TABLE = 1109
 
 @dataclass(frozen=True)
 class Queries:
-    """One kind of server's queries for the fields of :class:`Lock`, and optionally of :class:`RowWait`.
+    """The queries with which one kind of server lists its locks (:class:`Lock`) and its row waits (:class:`RowWait`).
 
-    *commit_state* is the state of a session that cannot commit there.
+    The query for row waits is optional. *commit_state* is the state that the server's process list shows for a session
+    that cannot commit.
     """
 
     commit_state: str
@@ -63,7 +66,8 @@ class Waits:
     def of_clients(self, deadline: Deadline) -> str:
         """Describe what has kept a statement waiting for LONG_WAIT seconds, or return "". Raises HealthCheckError.
 
-        Unless a statement waits, this is two cheap queries. The second fails if the account cannot see all sessions.
+        If no statement waits, this method runs only two cheap queries. The second query fails if the account cannot see
+        all sessions.
         """
         sessions = self.sessions(deadline)
         slow = {session.id: session for session in sessions if session.statement and session.seconds >= LONG_WAIT}
@@ -76,16 +80,16 @@ class Waits:
     def of_write(self, table: str, deadline: Deadline) -> str:
         """Describe what has just kept a write to *table* from committing, or return "". Raises HealthCheckError.
 
-        A lock that only other clients wait for is no explanation, unless it holds up replication.
+        A lock that only other clients wait for is not reported, unless it blocks replication.
         """
         sessions = self.sessions(deadline)
         waiters = [session for session in sessions if session.user == APPLIER and session.waits_for_table]
-        # The write may have left the process list, so these stand for it.
+        # The test write may no longer be in the process list, so create placeholder sessions that represent it.
         states = (self._queries.commit_state, "Waiting for table metadata lock")
-        waiters += [Session(id=0, user="", seconds=0, state=state, statement=table) for state in states]
+        waiters += [SqlSession(id=0, user="", seconds=0, state=state, statement=table) for state in states]
         return self._explain("Writes", waiters, sessions, deadline)
 
-    def of_appliers(self, sessions: list[Session], deadline: Deadline) -> str:
+    def of_appliers(self, sessions: list[SqlSession], deadline: Deadline) -> str:
         """Describe the lock for which an applier among *sessions* waits, or return "". Raises HealthCheckError."""
         waiters = [session for session in sessions if session.user == APPLIER and session.waits_for_table]
         return self._explain("Replicated writes", waiters, sessions, deadline) if waiters else ""
@@ -93,8 +97,8 @@ class Waits:
     def _explain(
         self,
         subject: str,
-        waiters: list[Session],
-        sessions: list[Session],
+        waiters: list[SqlSession],
+        sessions: list[SqlSession],
         deadline: Deadline,
         *,
         row_waits: Sequence[RowWait] = (),
@@ -114,11 +118,13 @@ class Waits:
             return f"Session {waiter.id} on {self._node} has waited {waiter.seconds} s for a table; no holder was found"
         return ""
 
-    def sessions(self, deadline: Deadline) -> list[Session]:
+    def sessions(self, deadline: Deadline) -> list[SqlSession]:
         """Return the process list. Raises HealthCheckError."""
         rows = self._rows(SESSIONS, deadline, width=6, numbers=(0, 2))
         return [
-            Session(id=int(number), user=user, seconds=int(time), state=state, statement=statement, database=database)
+            SqlSession(
+                id=int(number), user=user, seconds=int(time), state=state, statement=statement, database=database
+            )
             for number, user, time, state, statement, database in rows
         ]
 

@@ -1,19 +1,18 @@
-"""The node attribute and the marker files that every clustered agent has."""
+"""The node attribute, the marker files and the state's version, which every clustered agent has."""
 
 # The depth-0 monitor loads this module, so functions import what it does not need.
 # ruff: noqa: PLC0415
 
 from __future__ import annotations
 
+from quorate.agents.common.parameters import parse_peers
 from quorate.lib.ocf.declare import NodeAttribute, StateFile
 from quorate.lib.rc import OcfError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from quorate.agents.common.recovery import RecoveryState
-    from quorate.lib.ocf.agent import Context
+    from quorate.lib.ocf.agent import ActionContext
     from quorate.lib.ocf.params import Params
 
 STATE_ATTRIBUTE = NodeAttribute(
@@ -36,11 +35,24 @@ DISCONNECTED = StateFile(
     "the next probe.",
 )
 
+# The version of the files that an agent keeps across reboots, such as its timeline. After a downgrade, an agent would
+# take a later release's files for damaged ones, and replace them. So a release that changes the meaning of such a file
+# must first record a higher version. Each node has its own version, which its peers never see, so the nodes can be
+# upgraded one at a time. Quorate 0.4.0 writes no version, and its files count as version 1.
+FORMAT_VERSION = 1
+STATE_FORMAT = StateFile(
+    "/var/lib/quorate/{id}.format",
+    purpose="The version of the state files of Galera, NDB or RabbitMQ. An agent that finds a newer version only "
+    "watches the process, and can stop it.",
+    lifetime="Permanent.",
+    if_lost="Version 1 is assumed, and the next start writes the file again.",
+)
+
 
 class StateStore:
     """Access to one resource's state. Unless noted, methods that use attrd raise OcfError if it does not respond."""
 
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: ActionContext) -> None:
         self._context = context
         self._host = context.host
         self._attribute = STATE_ATTRIBUTE.name(context.instance)
@@ -100,7 +112,7 @@ class StateStore:
             try:
                 self.publish(value)
             except OcfError as error:
-                # Keep the marker, so that the next monitor retries.
+                # Keep the marker of the disconnection, so that the next monitor tries again to publish the state.
                 self._context.log.warning(f"{self._context.action}: {error.reason}")
                 return
         self.clear_disconnection()
@@ -112,17 +124,20 @@ class StateStore:
 class DatabaseStore(StateStore):
     """Adds the state that a database needs after a total outage.
 
-    *node* returns this node's name and *peers* returns ``{node: address}``. They are called on demand, because a stop
-    must work with invalid parameters and without a cluster.
+    The node's name and its peers are read on demand, because a stop must work with invalid parameters and no cluster.
     """
 
-    def __init__(
-        self, context: Context, params: Params, node: Callable[[], str], peers: Callable[[], dict[str, str]]
-    ) -> None:
+    def __init__(self, context: ActionContext, params: Params) -> None:
         super().__init__(context)
         self._params = params
-        self.node = node
-        self.peers = peers
+
+    def node(self) -> str:
+        """Return this node's name. Raises OcfError."""
+        return local_node(self._context, self._params)
+
+    def peers(self) -> dict[str, str]:
+        """Return ``{node: address}`` for all nodes, including this one. Raises OcfError(ERR_CONFIGURED)."""
+        return parse_peers(self._params.text("peers"))
 
     def recovery(self) -> RecoveryState:
         """Return the timeline and the state shared with ``quorate-recover``."""
@@ -130,6 +145,43 @@ class DatabaseStore(StateStore):
 
         datadir = self._params.text("datadir")
         return RecoveryState(self._host, self._context.instance, self.node(), self.peers(), datadir)
+
+
+def describe_unknown_format(context: ActionContext) -> str:
+    """Return the exit reason if a later release has written this resource's state, and otherwise ""."""
+    path = STATE_FORMAT.path(context.instance)
+    try:
+        text = context.host.files.read(path).strip()
+    except OSError:
+        # A read error does not mean that a later release wrote the state. The code that reads each state file handles
+        # such errors.
+        return ""
+    if not (text.isdigit() and len(text) < 10) or int(text) <= FORMAT_VERSION:
+        return ""
+    return f"State has format {int(text)}, but this agent reads {FORMAT_VERSION}: upgrade quorate-agents ({path})"
+
+
+def record_format(context: ActionContext) -> None:
+    """Write the version, once the state is known to be readable. Never raises: a full disk must not fail a start."""
+    files = context.host.files
+    try:
+        files.make_dir(STATE_FORMAT.directory(), 0o755)
+        files.write(STATE_FORMAT.path(context.instance), b"%d\n" % FORMAT_VERSION)
+    except (OcfError, OSError) as error:
+        context.log.warning(f"{context.action}: cannot record the version of the state files: {error}")
+
+
+def local_node(context: ActionContext, params: Params) -> str:
+    """Return this node's name, which may need a command. Raises OcfError."""
+    try:
+        return context.node or context.host.attributes.node()
+    except OcfError:
+        # The agent was run manually, without Pacemaker. A single-node service can work without attrd.
+        peers = tuple(parse_peers(params.text("peers")))
+        if len(peers) != 1:
+            raise
+        context.host.use_standalone_attributes(peers[0])
+        return peers[0]
 
 
 def parse_integer(text: str) -> int | None:

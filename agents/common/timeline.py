@@ -103,7 +103,7 @@ class Survey:
         self.ineligible = self.diverged.union(erased if positions else ())
         self._other_forks = {fork for timeline in timelines.values() for fork in timeline} - set(self.timeline)
         self._number = self.timeline[-1].number if self.timeline else 0
-        # Half of the nodes include at least one member of any majority that recorded a fork.
+        # A fork is recorded by a majority. So if at least half of the nodes have reported, one of them knows each fork.
         enough_nodes = 2 * len(timelines.keys() | positions.keys()) >= peer_count
         self.is_current = enough_nodes and all(fork.number < self._number for fork in self._other_forks)
 

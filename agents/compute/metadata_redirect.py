@@ -89,20 +89,21 @@ class MetadataRedirect(HostSetting):
         return f"quorate-{self.context.instance}"
 
     def _delete_tables(self) -> str:
-        # Deleting a missing table is an error, and `destroy` needs Linux 6.3.
+        # Add each table before deleting it: deleting a missing table is an error, and `destroy` needs Linux 6.3.
         return "".join(f"{verb} table {family} {self._table}\n" for family in FAMILIES for verb in ("add", "delete"))
 
     def _scripts(self) -> Iterator[str]:
         """Yield the rules that match by bridge, then those for a kernel without CONFIG_NFT_BRIDGE_META.
 
-        The latter list the ports, so they apply to a new instance only after the next monitor.
+        The rules for such a kernel list the bridge's ports, so they apply to a new instance only after the next
+        monitor.
         """
         yield self._script(lambda bridge: f'meta ibrname "{bridge}"')
         yield self._script(self._match_ports)
 
     def _match_ports(self, bridge: str) -> str:
         ports = sorted(self.host.files.listdir(f"{_INTERFACES}/{bridge}/brif"))
-        # A set must not be empty. No port has the name of its bridge.
+        # nftables refuses an empty set, so add the bridge's name, which matches no port.
         names = ", ".join(f'"{name}"' for name in (bridge, *ports) if not name.strip(values.NAME_CHARACTERS))
         return f"iifname {{ {names} }}"
 
@@ -117,7 +118,8 @@ class MetadataRedirect(HostSetting):
         lines.append(f"add chain {nat} {{ type nat hook prerouting priority dstnat; }}")
         for name in self.values("bridges"):
             if mac := self._mac_address(name):
-                # What `ebtables -j redirect` does. IP drops a frame that still has the packet type `other`.
+                # Address the frame to this host, as `ebtables -j redirect` does. The IP stack drops a frame that still
+                # has the packet type `other`.
                 lines.append(f"add rule {bridge} {match(name)} {REQUEST} meta pkttype set host ether daddr set {mac}")
                 lines.append(f'add rule {nat} iifname "{name}" {REQUEST} {translation}')
         return self._delete_tables() + "\n".join(lines) + "\n"
@@ -139,7 +141,7 @@ class MetadataRedirect(HostSetting):
             result = self.command(["nft", *options, "--file", "-"], "nftables", script)
             if result.rc == 0:
                 return script
-        # The other lines quote and underline the command.
+        # Report only the first line of nft's error. The other lines quote and underline the command.
         reason = result.err.partition("\n")[0].rpartition("Error: ")[2] or result.last_line()
         raise OcfError(ERR_GENERIC, f"nft failed: {reason}")
 

@@ -72,7 +72,7 @@ class OvsRedirect(HostSetting):
 
     def check_host(self) -> None:
         if self.value("fast_port") == self.value("bridge"):
-            # Fast failover cannot watch the port LOCAL.
+            # Refuse LOCAL as the fast port, because OpenFlow's fast failover cannot watch that port.
             raise OcfError(ERR_CONFIGURED, "Parameter fast_port: give a port of the bridge, not the bridge itself")
         try:
             number, _ = self._fast_port()
@@ -116,7 +116,10 @@ class OvsRedirect(HostSetting):
 
     @property
     def _groups(self) -> tuple[int, int]:
-        """The ids of the failover and fallback groups. Controllers count from 0, and the highest ids are reserved."""
+        """The ids of the failover and fallback groups.
+
+        The ids avoid the low numbers, which OpenFlow controllers use, and the highest numbers, which are reserved.
+        """
         first = 0x40000000 | (crc32(self.context.instance.encode()) >> 3 << 1)
         return first, first + 1
 
@@ -126,7 +129,8 @@ class OvsRedirect(HostSetting):
         for prefix in self.values("destinations"):
             protocol, field, host = ("ipv6", "ipv6_dst", "/128") if is_ipv6(prefix) else ("ip", "nw_dst", "/32")
             priority = self.params.number("priority") + int(prefix.partition("/")[2])
-            # Without the protocol, ovs-ofctl ignores the destination and the flow matches everything.
+            # Name the protocol in the match. Without it, ovs-ofctl ignores the destination, and the flow matches
+            # everything.
             matches.append(
                 f"priority={priority},{protocol},dl_dst={self.value('gateway_mac')},{field}={prefix.removesuffix(host)}"
             )
@@ -146,8 +150,8 @@ class OvsRedirect(HostSetting):
             return self._delete_all()
         fast = f"bucket=watch_port:{number},actions=mod_dl_dst:{self.value('fast_mac')},output:{number}"
         failover, fallback = self._groups
-        # Each failover bucket must watch something. A group is always live if it watches nothing itself, so the
-        # normal gateway can be behind any port or bond.
+        # Each bucket of a fast-failover group must watch a port or a group. The bucket for the normal gateway watches a
+        # group that is always live, so that the agent need not know which port or bond leads to that gateway.
         lines = [
             f"group add group_id={fallback},type=indirect,bucket=actions=NORMAL",
             f"group add group_id={failover},type=ff,{fast},bucket=watch_group:{fallback},actions=group:{fallback}",
@@ -168,7 +172,7 @@ class OvsRedirect(HostSetting):
         matches = set(self._matches())
         flows = self._ofctl("--no-stats", "dump-flows", bridge, f"table=0,dl_dst={self.value('gateway_mac')}")
         for line in flows.splitlines():
-            # The default priority is not printed.
+            # ovs-ofctl does not print the default priority, 32768, so add it for the comparison.
             words = {*line.split(), *(f"priority=32768,{word}" for word in line.split())}
             if f"cookie={self._cookie}," not in words and matches & words:
                 reason = f"Another flow on {bridge} has the same match; change the parameter priority: {line.strip()}"

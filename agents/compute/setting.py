@@ -11,13 +11,13 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from quorate.lib.ocf.agent import Context
+    from quorate.lib.ocf.agent import ActionContext
     from quorate.lib.ocf.params import Params
     from quorate.lib.system.host import Result
 
 MONITOR_INTERVAL = 10
 TIMER_SCRIPT = "/usr/local/sbin/quorate-compute"
-"""Runs the agents on a host without Pacemaker. ``quorate config render`` writes it."""
+"""The script that runs the agents on a host without Pacemaker. ``quorate config render`` writes the script."""
 
 APPLIED = StateFile(
     "{run}/{id}.applied",
@@ -51,17 +51,17 @@ class HostSetting(Agent):
     target = ""
     actions = (
         Action("start", 60),
-        # A leftover rule is no reason to fence a hypervisor with its instances.
+        # A failed stop only leaves a rule behind, so it must not fence the hypervisor and its instances.
         Action("stop", 60, on_fail="ignore"),
         Action("monitor", 60, interval=MONITOR_INTERVAL, depth=0, watched_interval=MONITOR_INTERVAL),
         Action("validate-all", 20),
         Action("meta-data", 5),
     )
 
-    def __init__(self, context: Context, params: Params) -> None:
+    def __init__(self, context: ActionContext, params: Params) -> None:
         super().__init__(context, params)
         if context.action == "validate-all" and context.depth_given:
-            # At check level 0, validate() is not called.
+            # Check the parameters here, because validate-all does not call validate() at check level 0.
             self._settings()
 
     def check_host(self) -> None:
@@ -101,7 +101,7 @@ class HostSetting(Agent):
         return " ".join(self.values(name))
 
     def validate(self) -> None:
-        # Starting again restores what it can, like a monitor, even if one of several devices has disappeared.
+        # A repeated start acts like a monitor: it restores the setting even if one of several devices has disappeared.
         if self._settings() != self._applied() or self.context.action != "start":
             self.check_host()
 
@@ -135,7 +135,7 @@ class HostSetting(Agent):
             try:
                 self.apply()
             except OcfError as error:
-                # A restart would only repeat this attempt.
+                # Report DEGRADED instead of a failure, because a restart would only try to apply the setting again.
                 raise OcfError(DEGRADED, error.reason) from None
             self.log.warning(f"monitor: restored the setting: {drift}")
         if impairment := self.impairment():
@@ -155,11 +155,11 @@ class HostSetting(Agent):
         return result
 
     def remember_rules(self, script: str, listing: str) -> None:
-        """Record the *listing* that *script* resulted in. How tools print a rule differs between their versions."""
+        """Record the *listing* that *script* has produced, because each version of a tool prints rules differently."""
         self._write(RULES, f"{script}\0{listing}")
 
     def rules_match(self, script: str, listing: str) -> bool:
-        """Return whether both arguments equal those of the last :meth:`remember_rules`."""
+        """Return whether *script* and *listing* equal those that :meth:`remember_rules` last recorded."""
         return self._read(RULES) == f"{script}\0{listing}"
 
     def _settings(self) -> dict[str, str]:
@@ -174,7 +174,7 @@ class HostSetting(Agent):
         try:
             return self.host.files.read(kind.path(self.context.instance)).decode(errors="replace")
         except (FileNotFoundError, PermissionError):
-            # Only root can have started it.
+            # Only root can read the state file. For another user, the resource counts as not started.
             return ""
 
     def _write(self, kind: StateFile, text: str) -> None:

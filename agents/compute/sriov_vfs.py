@@ -20,7 +20,7 @@ MLX4_DRIVER = "mlx4_core"
 
 
 class InUseError(OcfError):
-    """A change was refused because it would take a VF from its user."""
+    """A change was refused because it would remove a virtual function (VF) that is in use."""
 
 
 class SriovVfs(HostSetting):
@@ -104,7 +104,8 @@ class SriovVfs(HostSetting):
 
     def _create(self, device: PciDevice, count: int) -> None:
         autoprobe = device.read("sriov_drivers_autoprobe")
-        # Otherwise the host's driver initialises each VF first, and a network manager may begin to use it.
+        # Turn off autoprobe for VFs that are meant for instances. Otherwise the host's driver initialises each VF
+        # first, and a network manager may begin to use the VF.
         device.write("sriov_drivers_autoprobe", 0 if self.params.flag("vfio") else autoprobe)
         try:
             device.write("sriov_numvfs", count)
@@ -114,7 +115,8 @@ class SriovVfs(HostSetting):
     def _bind_idle(self) -> None:
         refused = ""
         for function in self._unbound():
-            # libvirt may give the VF to an instance at any time, so unbind only the driver seen before the check.
+            # Read the driver before checking that the VF is idle, and unbind only that driver. libvirt may give the VF
+            # to an instance at any time.
             driver = function.linked("driver")
             if "vfio" in driver:
                 continue
@@ -132,7 +134,8 @@ class SriovVfs(HostSetting):
         for function in functions:
             if use := function.use():
                 raise InUseError(ERR_GENERIC, f"VF {function.address} {use}, {consequence}")
-        # A VFIO group can be open only once. Holding it keeps an instance from taking a VF after the check above.
+        # A VFIO group can be open only once. Keeping each group open prevents an instance from taking a VF that was
+        # just found idle.
         held = []
         try:
             for group, function in {other.linked("iommu_group"): other for other in functions}.items():

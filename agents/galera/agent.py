@@ -27,8 +27,8 @@ from quorate.agents.common.parameters import (
     supervision_parameters,
 )
 from quorate.agents.common.sql_monitor import MONITOR_ACTIONS, SqlMonitor, load_pymysql, require_pymysql
-from quorate.agents.galera.client import GaleraClient, NotPrimary, NotReady, NotServing, ReplicationOff
-from quorate.agents.galera.state import DIVERGED, NO_UUID, RUN, GaleraStore, NodeState
+from quorate.agents.galera.client import Disconnected, GaleraClient, NotPrimary, NotReady, NotServing, ReplicationOff
+from quorate.agents.galera.state import DIVERGED, NO_UUID, RUN, GaleraState, GaleraStore
 from quorate.lib.ocf.declare import WATCH_RECORD, Action, Command, Parameter, UnitOverride
 from quorate.lib.probes import mysql
 from quorate.lib.probes.tcp import HealthCheckError
@@ -47,22 +47,25 @@ if TYPE_CHECKING:
     from quorate.agents.galera.client import Component
     from quorate.agents.galera.datadir import Datadir
     from quorate.agents.galera.divergence import Guard
-    from quorate.agents.galera.readiness import ReadinessCheck
-    from quorate.agents.galera.start import Start
+    from quorate.agents.galera.readiness import GaleraReadiness
+    from quorate.agents.galera.starting_node import StartingNode
     from quorate.lib.system.port_block import PortBlock
 
 # MariaDB holds write locks on these files in its data directory.
 LOCK_FILES = ("aria_log_control", "ibdata1")
-# The fraction of its remaining time for which a start retries a refused login: IST may still bring a new password.
+# The fraction of a start's remaining time for which a refused login is retried. An incremental state transfer (IST) may
+# still deliver the new password.
 LOGIN_SHARE = 0.1
 # Seconds to wait until a state transfer is on disk.
 SYNC_TIMEOUT = 5.0
 # Seconds for the SST scripts to exit.
 HELPER_TIMEOUT = 5.0
-# The lines of the error log that may explain a failed transfer.
+# How many lines at the end of the error log are searched for the cause of a failed state transfer.
 LOG_LINES = 500
-# Seconds in which a joiner that has given up exits.
+# Seconds that a joining server may take to exit after it has given up the join.
 EXIT_TIME = 15.0
+# A joiner that applies an IST changes a file in the datadir at least once in this many seconds.
+IST_WRITE_INTERVAL = 5.0
 
 
 class Galera(Clustered):
@@ -156,7 +159,7 @@ class Galera(Clustered):
     actions = (
         Action("start", 300),
         Action("stop", 120),
-        # Keep this interval with a sentinel too: only the monitor publishes that a node is non-primary.
+        # Use the 10 s interval even if a sentinel runs, because only the monitor publishes that a node is non-primary.
         Action("monitor", 20, interval=10, depth=0, watched_interval=10),
         Action("monitor", 25, interval=60, depth=10),
         Action("notify", 20),
@@ -177,19 +180,19 @@ class Galera(Clustered):
     blocks_port_during_start = False
     drain_timeout = 6.0
     readiness_interval = 1.0
-    _readiness: ReadinessCheck | None = None
+    _readiness: GaleraReadiness | None = None
     _login_deadline: Deadline | None = None
     # Whether this action has started the server itself, after an election.
     _launched = False
 
     def store(self) -> GaleraStore:
-        return GaleraStore(self.context, self.params, self.node, self.peers)
+        return GaleraStore(self.context, self.params)
 
     def client(self) -> GaleraClient:
         return GaleraClient(SqlMonitor(self.host, self.params))
 
     def _monitor_client(self) -> GaleraClient:
-        """Return the client for code that the depth-0 monitor runs too."""
+        """Return a SQL client for code that also runs in the depth-0 monitor, which must not import PyMySQL."""
         return GaleraClient(SqlMonitor(self.host, self.params, depth_0=self.context.action in MONITOR_ACTIONS))
 
     def datadir(self) -> Datadir:
@@ -207,16 +210,16 @@ class Galera(Clustered):
         from quorate.agents.galera.layout import replication_ports, server_options
 
         members = self.admitted_hosts()
-        # Root is a client, because the agent checks whether its peers listen.
+        # Root may connect to the replication ports too, because the agent checks whether its peers listen.
         accounts = self.root_and(self.params.text("user"))
         options = server_options(self.host, self.params, self.deadline)
         ports = replication_ports(options, self.params.number("group_port"))
         return [PortGuard(port, members=members, clients=accounts, servers=accounts) for port in ports]
 
-    def validate(self) -> None:
-        super().validate()
+    def validate_service(self) -> None:
         datadir = self.datadir()
-        # An interrupted SST can leave the directory empty.
+        # Accept a missing database during an unfinished join, because an interrupted SST can leave the data directory
+        # empty.
         if not datadir.initialised and not datadir.joining:
             raise OcfError(ERR_ARGS, f"No database in {datadir.path}: run mariadb-install-db or fix parameter datadir")
         if address := self.address_for_peers():
@@ -268,22 +271,16 @@ class Galera(Clustered):
         paths = [f"{self.params.text('datadir')}/{name}" for name in LOCK_FILES]
         return self.servers_on_data() or write_lock_holders(self.host, paths)
 
-    def start_procedure(self) -> Start:
-        from quorate.agents.galera.start import Start
+    def starting_node(self) -> StartingNode:
+        from quorate.agents.galera.starting_node import StartingNode
 
-        return Start(
-            self.params,
-            store=self.store(),
-            datadir=self.datadir(),
-            client=self.client(),
-            startup=self.startup,
-            command=self.command(),
-            on_running=self.on_running,
-        )
+        return StartingNode(self, self.store(), self.datadir(), self.command())
 
     def launch(self) -> None:
+        from quorate.agents.galera.start import GaleraStart
+
         self._launched = True
-        self.start_procedure().run()
+        GaleraStart(self.starting_node(), self.client()).run()
 
     def on_running(self) -> None:
         try:
@@ -296,13 +293,13 @@ class Galera(Clustered):
             self._sync_datadir()
         self.datadir().mark_running(uuid)
         store.recovery().mark_running()
-        store.publish(NodeState(RUN, uuid).encode())
+        store.publish(GaleraState(RUN, uuid).encode())
         self.reload()
 
     def _sync_datadir(self) -> None:
-        """Write the files of an SST to disk. mariabackup does not, so a power loss would leave them empty."""
+        """Flush the files of an SST. mariabackup does not flush them, so a power loss would leave them empty."""
         argv = ["sync", "--file-system", "--", self.params.text("datadir")]
-        # After a timeout, the kernel still completes the work.
+        # If sync times out, the kernel still finishes writing the files to disk.
         result = self.host.run(argv, timeout=self.deadline.at_most(SYNC_TIMEOUT), user=self.params.text("user"))
         if result.rc:
             self.log.warning(f"{self.context.action}: cannot sync the data directory: {result.last_line()}")
@@ -315,9 +312,9 @@ class Galera(Clustered):
             except HealthCheckError as error:
                 self.log.warning(f"{self.context.action}: cannot set evs.suspect_timeout: {error}")
 
-    def reloaded(self) -> None:
-        super().reloaded()
-        # After an outage, quorate-recover takes the list of nodes from this report.
+    def after_reload(self) -> None:
+        # Publish the changed list of peers, because quorate-recover reads that list from this node's report after an
+        # outage.
         self.processes.best_effort("publishing the peers", self.store().recovery().publish)
 
     # --- rebuild
@@ -347,10 +344,10 @@ class Galera(Clustered):
 
     def before_stop(self) -> None:
         self.processes.best_effort("saving the last primary view", self.datadir().save_view, 0.1)
-        super().before_stop()
+        self.clear_published_state()
         server = self.processes.main()
         if server and not server.stopped:
-            # The check before the drain has too little time for the import.
+            # Import PyMySQL now, because the health check before the drain has too little time for that.
             load_pymysql()
         if self.datadir().joining and self.processes.record():
             from quorate.agents.galera.transfer import record_failure
@@ -358,19 +355,16 @@ class Galera(Clustered):
             if main := self.processes.main():
                 if not self._has_left_while_joining(main):
                     return
-                # It ignores SIGTERM, and has no data to flush.
+                # The hung joiner ignores SIGTERM, and has no data to flush.
                 self.host.kill(main.pid, SIGKILL)
             record_failure(self.store(), self.host.files.tail(self.params.text("log"), LOG_LINES))
 
-    def terminate(self, deadline: Deadline) -> None:
+    def end_transfers(self, deadline: Deadline) -> None:
         from quorate.agents.galera.transfer import end_helpers
 
         if (main := self.processes.main()) and not main.stopped:
             until = Deadline(self.host.clock, min(HELPER_TIMEOUT, deadline.remaining() / 3))
-            self.processes.best_effort(
-                "ending the SST", lambda: end_helpers(self.host, main, self.processes.members, until)
-            )
-        super().terminate(deadline)
+            self.processes.best_effort("ending the SST", lambda: end_helpers(self.host, main, self.processes, until))
 
     def port_block(self) -> PortBlock:
         from quorate.agents.common.sql_drain import client_port_block
@@ -378,19 +372,23 @@ class Galera(Clustered):
         return client_port_block(self)
 
     def close_idle_connections(self, deadline: Deadline) -> None:
-        from quorate.agents.common.sql_drain import close_idle_connections
+        from contextlib import suppress
 
-        close_idle_connections(self.client().close_idle_clients, self.host.clock, deadline)
+        from quorate.agents.common.sql_drain import TRANSACTION_CACHE_TIME, required_idle_time
+
+        with suppress(HealthCheckError):
+            self.client().close_idle_clients(required_idle_time(deadline), deadline)
+        self.host.clock.sleep(TRANSACTION_CACHE_TIME)
 
     def after_stop(self, *, was_running: bool) -> None:
-        # If no server was running, any gvwstate.dat is left over from an earlier crash.
+        # Report a crash only if a server was running. Otherwise any gvwstate.dat is left over from an earlier crash.
         if was_running:
-            from quorate.agents.galera.stop import report_crash
+            from quorate.agents.galera.eviction import report_crash
 
             report_crash(self.store(), self.datadir(), self.log)
 
     def notify(self, event: str, nodes: tuple[str, ...]) -> None:
-        from quorate.agents.galera.stop import Evictor
+        from quorate.agents.galera.eviction import Evictor
 
         evictor = Evictor(self.context, self.store(), self.datadir(), self.client())
         if event == "post-stop":
@@ -410,9 +408,10 @@ class Galera(Clustered):
         """Run the depth-0 monitor of a started instance, and report a failure with ``crm_resource --fail``.
 
         With ``notify=true``, Pacemaker begins the recurring monitors after the post-start notification, and a peer's
-        failed start aborts the transition in between. Until its retries are delayed, only this monitor runs.
+        failed start aborts the transition in between. While Pacemaker retries that start, no other monitor runs.
         """
-        # An instance whose own start has failed is notified too, and must keep its exit reason.
+        # Skip an instance whose own start has failed. Pacemaker notifies it too, and a new failure would replace the
+        # start's exit reason.
         if not self.host.files.exists(self._marker(WATCH_RECORD)):
             return
         try:
@@ -432,19 +431,20 @@ class Galera(Clustered):
         self.store().recovery().publish()
 
     def require_not_diverged(self) -> None:
-        # One stat call: a monitor must stay cheap.
+        # Test only whether the divergence marker exists. That is one stat call, which keeps the monitor cheap.
         if self.host.files.exists(DIVERGED.path(datadir=self.params.text("datadir").rstrip("/"))):
             raise self.guard().error(self.datadir().divergence())
 
     def _require_replicating(self, deadline: Deadline) -> Component:
-        """Like ``require_serving``, but raise Diverged if the server has, or may have, written on its own."""
+        """Like ``require_serving``, but raise Diverged if the server may have writes that were not replicated."""
         self.require_not_diverged()
         try:
             return self._monitor_client().require_serving(deadline)
         except ReplicationOff as error:
             if self._launched:
-                # The configuration is wrong, and no client has been directed here yet.
-                self.startup.abort()
+                # The server was just started with replication off, so its configuration is wrong. No client has used it
+                # yet, so its data has not diverged.
+                self.abort_start()
                 raise OcfError(ERR_GENERIC, error.detail) from None
             self._record_replication_off()
             raise
@@ -463,7 +463,7 @@ class Galera(Clustered):
         try:
             component = self._require_replicating(deadline)
         except NotReady as error:
-            self.store().mark_connected(NodeState(RUN, error.uuid).encode())
+            self.store().mark_connected(GaleraState(RUN, error.uuid).encode())
             raise
         except mysql.LoginRefused as error:
             if self.context.action == "start":
@@ -476,7 +476,7 @@ class Galera(Clustered):
                 self.store().accept(component.view)
             else:
                 self.guard().check_minority(component, self._monitor_client(), deadline)
-        self.store().mark_connected(NodeState(RUN, component.uuid).encode())
+        self.store().mark_connected(GaleraState(RUN, component.uuid).encode())
 
     def sentinel_check(self, deadline: Deadline) -> str:
         """Report only a server that is unresponsive or has diverged. The monitor handles the other problems."""
@@ -489,7 +489,8 @@ class Galera(Clustered):
             return ""
         except HealthCheckError as error:
             return "" if self.datadir().joining or self.diagnose(error).rc == DEGRADED else error.detail
-        # Only the monitor compares a small component with the peers' states.
+        # If the primary component is a minority, let the real monitor run. Only the monitor checks whether the peers
+        # run in another component.
         self.liveness.healthy = not self._is_minority(component)
         return ""
 
@@ -501,7 +502,8 @@ class Galera(Clustered):
         try:
             self._ready_component(deadline)
         except Diverged:
-            # The sentinel skips health checks while this one passes, so replication may be on again before the next.
+            # Record the divergence now. The sentinel skips health checks while the readiness check passes, so
+            # replication may be on again before the next health check.
             self._record_replication_off()
             raise
 
@@ -509,9 +511,9 @@ class Galera(Clustered):
         from quorate.lib.ocf.readiness import require_module
 
         require_module(self.readiness_module())
-        from quorate.agents.galera.readiness import ReadinessCheck
+        from quorate.agents.galera.readiness import GaleraReadiness
 
-        self._readiness = self._readiness or ReadinessCheck(self, self.client(), self._waits())
+        self._readiness = self._readiness or GaleraReadiness(self, self.client(), self._waits())
         return self._readiness.run(deadline)
 
     def _waits(self) -> Waits:
@@ -522,7 +524,7 @@ class Galera(Clustered):
     def engine(self) -> Engine:
         require_pymysql()
         from quorate.agents.galera.engine import GaleraEngine
-        from quorate.agents.galera.stop import Evictor
+        from quorate.agents.galera.eviction import Evictor
 
         return GaleraEngine(
             self.host,
@@ -535,7 +537,7 @@ class Galera(Clustered):
             evictor=Evictor(self.context, self.store(), self.datadir(), self.client()),
         )
 
-    def hindrance(self) -> str:
+    def blocker(self) -> str:
         require_pymysql()
         from quorate.agents.common.sql_readiness import with_disk_state
 
@@ -543,10 +545,9 @@ class Galera(Clustered):
 
     def deep_check(self) -> None:
         from quorate.agents.galera.monitor import deep_check
-        from quorate.lib.ocf.readiness import require_ready
 
         require_pymysql()
-        require_ready(self.context, self.check_readiness, self.check_deadline())
+        self.monitor_readiness()
         deep_check(self.client(), self.store(), self.log, self.check_deadline())
 
     def inspect(self) -> str:
@@ -574,8 +575,8 @@ class Galera(Clustered):
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
         if self.context.action == "start":
-            return super().diagnose(error)
-        if isinstance(error, NotPrimary):
+            return self.default_diagnosis(error)
+        if isinstance(error, NotPrimary) and not self._is_applying_ist(error):
             from quorate.agents.galera.monitor import diagnose_non_primary
 
             timeout = self.params.seconds("non_primary_timeout")
@@ -583,7 +584,14 @@ class Galera(Clustered):
         overloaded = isinstance(error, mysql.SqlError) and error.code in mysql.TOO_MANY_CONNECTIONS
         if overloaded or isinstance(error, (NotReady, mysql.LoginRefused)):
             return OcfError(DEGRADED, error.detail)
-        return self._diagnose_transfer(error) or super().diagnose(error)
+        return self._diagnose_transfer(error) or self.default_diagnosis(error)
+
+    def _is_applying_ist(self, error: NotPrimary) -> bool:
+        """Return whether the server is a joiner that still writes data, although it reports a non-primary status."""
+        if isinstance(error, Disconnected) or not self.datadir().joining:
+            return False
+        main = self.processes.main()
+        return main is not None and self._idle_time(main) < IST_WRITE_INTERVAL
 
     def _idle_time(self, main: Process) -> float:
         """Return the seconds for which the joiner *main* has changed no file."""
@@ -608,7 +616,8 @@ class Galera(Clustered):
                 return OcfError(ERR_GENERIC, "State transfer cannot finish: the server has left the cluster, but hangs")
             timeout = self.params.seconds("transfer_stall_timeout")
             return follow_transfer(self.store(), datadir, self.log, idle=self._idle_time(main), timeout=timeout)
-        # A server that this agent did not start has no marker.
+        # Recognise a state transfer by its SST script too, because a server that this agent did not start has no join
+        # marker.
         if error.refused and any(process.comm.startswith("wsrep_sst") for process in self.processes.members()):
             return OcfError(DEGRADED, TRANSFER_IN_PROGRESS)
         return None

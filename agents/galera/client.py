@@ -15,7 +15,8 @@ if TYPE_CHECKING:
 STATUS_QUERY = (
     "SHOW GLOBAL STATUS WHERE Variable_name IN"
     " ('wsrep_cluster_status','wsrep_ready','wsrep_local_state_comment','wsrep_cluster_state_uuid',"
-    "'wsrep_cluster_size','wsrep_cluster_conf_id','wsrep_gcomm_uuid','wsrep_local_state','wsrep_replicated')"
+    "'wsrep_cluster_size','wsrep_cluster_conf_id','wsrep_gcomm_uuid','wsrep_local_state','wsrep_replicated',"
+    "'wsrep_last_committed')"
 )
 SETTINGS_QUERY = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('wsrep_on','wsrep_provider')"
 # TCP clients without an open transaction that have been idle for a number of milliseconds.
@@ -31,7 +32,8 @@ KILL_IF_IDLE = (
 )
 DISABLED = "Galera is disabled: set wsrep_on=ON and wsrep_provider in the MariaDB configuration"
 UNKNOWN_THREAD = 1094
-# With a suspect timeout of 2 s, this leaves time for one keepalive even if the host stalls for 1.5 s.
+# Keepalives per evs.suspect_timeout. With a timeout of 2 s, one keepalive is still sent in time if the host stalls for
+# 1.5 s.
 KEEPALIVES_PER_TIMEOUT = 5
 # The shortest evs.keepalive_period that Galera accepts, in seconds.
 MIN_KEEPALIVE_PERIOD = 0.1
@@ -46,7 +48,14 @@ class NotServing(HealthCheckError):
 
 
 class NotPrimary(NotServing):
-    """The server is outside the primary component."""
+    """The server reports that it is outside the primary component. *last_committed* is its seqno, if known.
+
+    A joiner whose first view was non-primary keeps reporting that until it has applied its IST (MariaDB 11.8).
+    """
+
+    def __init__(self, detail: str, uuid: str, last_committed: int | None = None) -> None:
+        super().__init__(detail, uuid)
+        self.last_committed = last_committed
 
 
 class Disconnected(NotPrimary):
@@ -111,7 +120,8 @@ class GaleraClient:
                 raise ReplicationOff(DISABLED, uuid)
         if component != "Primary":
             error_type = Disconnected if component == "Disconnected" else NotPrimary
-            raise error_type(f"Node is outside the primary component ({component or 'wsrep is off'})", uuid)
+            seqno = parse_integer(status.get("wsrep_last_committed", ""))
+            raise error_type(f"Node is outside the primary component ({component or 'wsrep is off'})", uuid, seqno)
         if status.get("wsrep_ready") != "ON":
             state = status.get("wsrep_local_state_comment", "unknown")
             raise NotReady(f"Server is not ready for queries (wsrep_ready is OFF, state {state})", uuid)
@@ -140,7 +150,8 @@ class GaleraClient:
         are closed, and then for up to one ``evs.join_retrans_period`` (1 s).
 
         A timeout of 1 s caused false evictions and outages of several seconds, because a joiner sends only one
-        keepalive per second until it is up. So did host stalls a little shorter than the timeout. Galera detects a
+        keepalive per second until it is up. Host stalls a little shorter than the timeout also caused false evictions.
+        Galera detects a
         stall of 1.5 s or more, and then suspects no member.
         """
         period = max(seconds / KEEPALIVES_PER_TIMEOUT, MIN_KEEPALIVE_PERIOD)
@@ -150,7 +161,10 @@ class GaleraClient:
         self._set_provider_options(options, variables, deadline)
 
     def close_idle_clients(self, idle_seconds: float, deadline: Deadline) -> None:
-        """Close the connections that have been idle for so long, outside a transaction. Raises HealthCheckError."""
+        """Close the client connections that have been idle for the given time, outside a transaction.
+
+        Raises HealthCheckError.
+        """
         idle = round(1000 * idle_seconds)
         for connection, last_query in self._monitor.query(IDLE_CLIENTS_QUERY.format(idle=idle), deadline):
             statement = KILL_IF_IDLE.format(connection=int(connection), last_query=int(last_query), idle=idle)

@@ -35,9 +35,10 @@ TC_LOG = "tc.log"
 TC_LOG_MAGIC = b"\xfe\x23\x05\x74"
 # Directories that mariadb-install-db, or the file system, creates in a datadir.
 SYSTEM_DIRECTORIES = ("mysql", "performance_schema", "sys", "lost+found")
-# Galera writes these while it waits for a state transfer, so they show no progress.
+# Galera also writes these files while it only waits for a state transfer, so a change in them does not show progress.
 GALERA_FILES = ("galera.cache", "gcache.page.", "gvwstate.dat", "grastate.dat")
-# These hold no data, and only root may be able to read them. mariadb-upgrade records its last run in the last two.
+# Entries of the datadir that hold no database data, and that only root may be able to read. mariadb-upgrade records its
+# last run in the two upgrade_info files.
 NO_DATA = ("lost+found", "mysql_upgrade_info", "mariadb_upgrade_info")
 INNODB_FILES = ("ibdata", "ib_logfile", "undo")
 
@@ -74,7 +75,8 @@ class Datadir:
         """Parse ``grastate.dat``. Return None if it is missing or damaged, which says nothing about the data."""
         fields = dict(_pairs(read_text(self._files, self._grastate_path)))
         position = parse_position(fields.get("uuid", ""), fields.get("seqno", ""))
-        # The flag is the last line: without it, the seqno may have lost digits.
+        # safe_to_bootstrap is the last line of the file. If that line is missing, the file is truncated, and the seqno
+        # may have lost digits.
         safe = fields.get("safe_to_bootstrap")
         return Grastate(*position, safe=safe == "1") if position and safe in ("0", "1") else None
 
@@ -95,7 +97,7 @@ class Datadir:
 
         Galera refuses to bootstrap without ``safe_to_bootstrap``, and creates a new cluster if the file has no UUID.
         """
-        # MariaDB resets InnoDB's copy of the position during a bootstrap.
+        # Save the position in a marker too, because MariaDB resets InnoDB's copy of the position during a bootstrap.
         self._markers.write(BOOTSTRAP_POSITION, f"{uuid} {seqno}\n")
         grastate = self.grastate()
         self._write_grastate(Grastate(uuid, grastate.seqno if grastate and grastate.uuid == uuid else -1, safe=True))
@@ -109,7 +111,7 @@ class Datadir:
         return parse_position(uuid, seqno) if text.endswith("\n") else None
 
     def clear_safe_to_bootstrap(self) -> None:
-        """Record that another node has a later primary component."""
+        """Clear ``safe_to_bootstrap`` in ``grastate.dat``, because another node has a later primary component."""
         grastate = self.grastate()
         if grastate and grastate.safe:
             self._write_grastate(Grastate(grastate.uuid, grastate.seqno))
@@ -117,7 +119,8 @@ class Datadir:
     def was_alone(self, uuid: str, seqno: int) -> bool:
         """Return whether a server, last at *uuid*:*seqno*, may have committed as the only member of a component.
 
-        Galera sets ``safe_to_bootstrap`` then. So does :meth:`prepare_bootstrap`, for a server that may never have run.
+        Galera sets ``safe_to_bootstrap`` on such a server. :meth:`prepare_bootstrap` also sets the flag, although the
+        server may never run.
         """
         grastate = self.grastate()
         return bool(grastate and grastate.safe) and seqno >= 0 and self.pending_bootstrap() != (uuid, seqno)
@@ -194,11 +197,13 @@ class Datadir:
     def view(self) -> tuple[str, ...]:
         """Return the shortened member UUIDs of the last primary component, our own first. Empty if unknown."""
         if self.joining:
-            # A joiner is a member before it has the data, so its view proves nothing.
+            # A joining server becomes a member before it has the data, so its saved view does not show which data it
+            # has.
             return ()
         exists = self._files.exists(f"{self.path}/gvwstate.dat")
         own, members = _parse_gvwstate(self._gvwstate() if exists else self._markers.read(LAST_VIEW))
-        # Only the prefix is stable: each restart changes the rest of the UUID and rewrites the old view.
+        # Use only the prefix of the member UUID, because each restart changes the rest of the UUID and rewrites the old
+        # view.
         own_id = own[:ID_LENGTH]
         ids = {member[:ID_LENGTH] for member in members}
         return (own_id, *sorted(ids - {own_id})) if own_id else ()
@@ -253,7 +258,8 @@ class Datadir:
         self.forget_view()
         self.clear_safe_to_bootstrap()
         if self.grastate() is None:
-            # Galera aborts on some damaged files. Without one, it requests an SST.
+            # Delete a damaged grastate.dat, because Galera aborts on some damaged files. Without the file, Galera
+            # requests an SST.
             self._files.remove(self._grastate_path)
         self._markers.write(JOINING, uuid)
         self._markers.remove(BOOTSTRAP_POSITION)
@@ -296,7 +302,8 @@ class Datadir:
             try:
                 self._markers.write(LAST_CLUSTER, uuid)
             except OSError:
-                # Without the record, unreadable data needs the operator's approval before an SST.
+                # If the cluster's UUID cannot be recorded, remove the old record. Without a record, an SST overwrites
+                # unreadable data only with the operator's approval.
                 self._markers.remove(LAST_CLUSTER)
 
 

@@ -17,8 +17,8 @@ from quorate.agents.common.recovery import recovery_advice
 from quorate.agents.common.timeline import Fork, newest
 from quorate.agents.galera.client import Component, GaleraClient
 from quorate.agents.galera.datadir import Datadir
-from quorate.agents.galera.state import RUN, GaleraStore, NodeState
-from quorate.lib.ocf.agent import Context
+from quorate.agents.galera.state import RUN, GaleraState, GaleraStore
+from quorate.lib.ocf.agent import ActionContext
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
 from quorate.lib.system.deadline import Deadline
@@ -33,7 +33,7 @@ STALE_STATE_TIMEOUT = 30.0
 class Guard:
     """Records and reports the divergence of this node's data."""
 
-    def __init__(self, context: Context, store: GaleraStore, datadir: Datadir) -> None:
+    def __init__(self, context: ActionContext, store: GaleraStore, datadir: Datadir) -> None:
         self._context = context
         self._store = store
         self._datadir = datadir
@@ -88,9 +88,12 @@ class Guard:
             store.accept(component.view)
 
     def _running_peers(self) -> list[str]:
-        """Return the peers that publish RUN and may be alive. A firewall can hide the other component's port."""
+        """Return the peers that publish the state RUN and may be alive.
+
+        A peer whose port does not answer counts too, because a firewall can separate two primary components.
+        """
         store = self._store
-        states = {name: NodeState.decode(text) for name, text in store.published().items() if name in store.peers()}
+        states = {name: GaleraState.decode(text) for name, text in store.published().items() if name in store.peers()}
         names = [
             name for name, state in sorted(states.items()) if name != store.node() and state and state.phase == RUN
         ]

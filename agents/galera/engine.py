@@ -1,7 +1,28 @@
-"""Galera's part in the sentinels' rule.
+"""How the sentinels test a Galera member, and how they cut it off.
 
-A causal read waits until the server has applied all that was committed, so it finds a blocked or slow applier. But a
-member that has stalled delays it on all servers. A plain read then tells them apart.
+:mod:`quorate.agents.sentinel.decide.majority` lists the conditions and the times for a cut-off. In short, a member is
+cut off after about 3 s if only its answers are late, and the writes on all other members wait for it. This module
+supplies the evidence, and carries out Galera's part of the decision:
+
+* ``probes`` are the two reads that the sentinels time. A causal read waits until the server has applied every
+  committed write set, so it finds a blocked or slow applier. But one stalled member delays the causal reads on all
+  servers. A plain read is then slow only on the stalled member.
+* ``confirm`` reports whether the local server has all the data, and whether a task explains why it is slow.
+* ``cut_off`` evicts the sick member with ``evs.evict``, so that commits need not wait for ``evs.suspect_timeout``.
+  The member is evicted only if its UUID is certain, and if more than half of the view remains.
+* ``readmit`` clears the evict list, so that the member can join again.
+
+By then, the proxies already send no clients to the sick member. Once the sentinels of all other members have voted for
+the cut-off, these steps follow. :meth:`quorate.agents.sentinel.enforcer.Enforcer.act` drives the first three:
+
+1. Each other member's sentinel blocks the sick member's replication port with nftables.
+2. When all of those sentinels report the block, they close their replication connections to the sick member, and call
+   ``cut_off``. The remaining members form a new primary component, and their commits continue.
+3. Independently, the sick member's own sentinel kills its server as soon as it learns of the decision.
+4. The member is now *banned*, for 60 s the first time. While a majority runs without the member, its start action
+   fails, and Pacemaker retries the start at least every 30 s. ``quorate-recover RESOURCE --cleanup`` ends a ban early.
+5. When the ban ends, the other sentinels remove their blocks and call ``readmit``. The next start tests that the
+   member's disk is fast enough, and joins the cluster. The member gets clients once it is ready and has run for 8 s.
 """
 
 from __future__ import annotations
@@ -15,7 +36,7 @@ from quorate.agents.common.sql_probes import FULL_SIZED_READ, reads
 from quorate.agents.common.sql_waits import Waits
 from quorate.agents.galera.client import GaleraClient
 from quorate.agents.galera.datadir import Datadir
-from quorate.agents.galera.stop import Evictor
+from quorate.agents.galera.eviction import Evictor
 from quorate.lib.system.deadline import Deadline
 
 if TYPE_CHECKING:
@@ -29,6 +50,8 @@ DONOR = "Donor/Desynced"
 
 
 class GaleraEngine(Engine):
+    """The local Galera server, as its sentinel sees it."""
+
     def __init__(
         self,
         host: Host,
@@ -64,7 +87,7 @@ class GaleraEngine(Engine):
         if status.get("wsrep_cluster_status") != "Primary":
             return Confirmation(is_current=False, task="is outside the primary component")
         if state != SYNCED:
-            # A donor receives every write set, even while it applies none.
+            # A donor counts as having all data, because it receives every write set even while it applies none.
             return Confirmation(is_current=state == DONOR, identity=identity, task=f"is in the state {state}")
         sessions = self._waits.sessions(deadline)
         if any(session.changes_schema and not session.waits_for_table for session in sessions):
@@ -72,7 +95,7 @@ class GaleraEngine(Engine):
         return Confirmation(is_current=True, identity=identity, detail=self._waits.of_appliers(sessions, deadline))
 
     def cut_off(self, node: str, remaining: Collection[str]) -> None:
-        # The sick node need not have reported its UUID. It is the one that no other member claims.
+        # The sick node need not have reported its UUID. Its UUID is the one that no remaining member reports.
         unclaimed = set(self._datadir.members()).difference(remaining)
         if len(unclaimed) == 1:
             self._evictor.evict({node: unclaimed.pop()})

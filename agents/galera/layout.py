@@ -13,7 +13,7 @@ from quorate.lib.system.deadline import Deadline
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
-# Seconds.
+# Seconds for reading MariaDB's option files.
 READ_TIMEOUT = 5.0
 DEFAULT_SST_PORT = 4444
 # The options that put an engine's files outside the datadir, and how the names of these files begin.

@@ -7,14 +7,14 @@ from __future__ import annotations
 
 from quorate.agents.common.clustered import Joining
 from quorate.agents.galera.client import Disconnected, GaleraClient, NotPrimary
-from quorate.agents.galera.state import BOOT, NON_PRIMARY, RUN, TRANSFER, UNREACHABLE, WAIT, GaleraStore, NodeState
+from quorate.agents.galera.state import BOOT, NON_PRIMARY, RUN, TRANSFER, UNREACHABLE, WAIT, GaleraState, GaleraStore
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.galera.datadir import Datadir
-    from quorate.lib.ocf.log import Log
+    from quorate.lib.ocf import Log
     from quorate.lib.system.deadline import Deadline
 
 DEEP_QUERY = (
@@ -38,8 +38,8 @@ def follow_transfer(store: GaleraStore, datadir: Datadir, log: Log, idle: float,
         store.record_failed_transfer("", f"no progress for {idle:.0f} s; check the donor and the SST port")
         return OcfError(ERR_GENERIC, f"State transfer stalled for {idle:.0f} s: check the donor and the SST port")
     try:
-        # attrd forgets the state when Pacemaker restarts.
-        store.publish(NodeState(TRANSFER, datadir.last_cluster()).encode())
+        # Publish the state again, because attrd forgets it when Pacemaker restarts.
+        store.publish(GaleraState(TRANSFER, datadir.last_cluster()).encode())
         if blocks_election(store.node(), store.node_states()):
             return OcfError(ERR_GENERIC, "State transfer cannot finish: no donor is running")
     except OcfError as error:
@@ -61,7 +61,7 @@ def diagnose_non_primary(error: NotPrimary, store: GaleraStore, datadir: Datadir
     """
     elapsed = store.track_disconnection()
     try:
-        store.publish(NodeState(NON_PRIMARY, error.uuid).encode())
+        store.publish(GaleraState(NON_PRIMARY, error.uuid).encode())
         states = store.node_states()
     except OcfError as attrd_error:
         log.warning(f"monitor: {attrd_error.reason}")
@@ -70,7 +70,8 @@ def diagnose_non_primary(error: NotPrimary, store: GaleraStore, datadir: Datadir
         return OcfError(ERR_GENERIC, f"{error.detail} and must stop: a peer needs its position to bootstrap")
     if isinstance(error, Disconnected):
         if datadir.disk_full:
-            # A restart on a full disk leaves truncated files that prevent later starts.
+            # Do not restart the server while the disk is full, because a restart would leave truncated files that
+            # prevent later starts.
             return OcfError(DEGRADED, f"{error.detail} and its disk is full: free some space")
         return OcfError(ERR_GENERIC, f"{error.detail} and cannot rejoin without a restart")
     if _all_peers_crashed(store, states):
@@ -80,7 +81,7 @@ def diagnose_non_primary(error: NotPrimary, store: GaleraStore, datadir: Datadir
     return OcfError(ERR_GENERIC, error.detail)
 
 
-def blocks_election(me: str, states: dict[str, NodeState]) -> bool:
+def blocks_election(me: str, states: dict[str, GaleraState]) -> bool:
     """Return whether a starting peer is waiting for the position of *me*, which is joining or non-primary.
 
     The primary component cannot recover by itself then, because that peer was a member and is stopped.
@@ -89,7 +90,7 @@ def blocks_election(me: str, states: dict[str, NodeState]) -> bool:
     return WAIT in phases and not any(phase in (RUN, BOOT) for phase in phases)
 
 
-def _all_peers_crashed(store: GaleraStore, states: dict[str, NodeState]) -> bool:
+def _all_peers_crashed(store: GaleraStore, states: dict[str, GaleraState]) -> bool:
     """Detect a deadlock: restarted peers cannot join a non-primary server, and it cannot become primary alone."""
     others = [name for name in store.peers() if name != store.node()]
     return bool(others) and all(
@@ -123,7 +124,10 @@ def describe_joiner(store: GaleraStore) -> OcfError:
 
 
 def _flow_control_problems(store: GaleraStore, variables: dict[str, str]) -> list[str]:
-    """Report pauses only if this node sent flow control messages. A slow peer reports its own."""
+    """Describe replication pauses that this node has caused by sending flow control messages.
+
+    Pauses that a slow peer causes are reported by the monitor on that peer.
+    """
     try:
         counters = int(variables["wsrep_flow_control_paused_ns"]), int(variables["wsrep_flow_control_sent"])
     except (KeyError, ValueError):

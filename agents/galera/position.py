@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from signal import SIGKILL
 
 from quorate.agents.galera.client import DISABLED
@@ -17,14 +16,17 @@ from quorate.agents.galera.state import (
     STANDALONE,
     UNKNOWN,
     WAIT,
-    NodeState,
+    GaleraState,
 )
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf.daemon import Daemon
+from quorate.lib.ocf.declare import Command
 from quorate.lib.ocf.log_excerpt import first_error
 from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.system.host import TIMED_OUT, Result
+from quorate.lib.system.process import BASE_PATH, TAG
 
-# Exit codes that say nothing about the data: timed out, killed (e.g. out of memory), or not executable.
+# The exit codes of a recovery run that do not indicate damaged data: the run timed out, was killed (e.g. out of
+# memory), or could not be executed.
 INTERRUPTED_EXIT_CODES = (TIMED_OUT, -SIGKILL, 126, 127)
 
 
@@ -35,63 +37,79 @@ class UnreadableData(OcfError):
         super().__init__(ERR_GENERIC, reason)
 
 
-def read_position(datadir: Datadir, wsrep_recover: Callable[[], Result], log: Log) -> NodeState:
-    """Return the WAIT state for *datadir*. Call *wsrep_recover* unless ``grastate.dat`` records a clean shutdown.
+def read_position(daemon: Daemon, datadir: Datadir, server: Command) -> GaleraState:
+    """Return the WAIT state for *datadir*.
+
+    Unless ``grastate.dat`` records a clean shutdown, this runs the command *server* with ``--wsrep-recover``.
 
     Raises:
         UnreadableData: There is data without a position, and no unfinished join explains that.
         OcfError: The recovery was interrupted. The data may still be intact, and the newest.
     """
     grastate = datadir.grastate()
-    # Galera removes the UUID from the file during DDL and during an SST.
+    # Galera removes the cluster's UUID from grastate.dat during a DDL statement and during an SST.
     intact = grastate is not None and grastate.uuid != NO_UUID
     if grastate and not intact and datadir.joining:
-        return _after_failed_join(datadir, wsrep_recover)
+        return _after_failed_join(daemon, datadir, server)
     cluster = grastate.uuid if grastate and intact else datadir.last_cluster()
     try:
         if grastate and grastate.seqno >= 0:
             uuid = grastate.uuid
             seqno = grastate.seqno
         else:
-            uuid, seqno = _parse_recovery(wsrep_recover())
+            uuid, seqno = _parse_recovery(_run_wsrep_recover(daemon, server))
     except UnreadableData as error:
         if intact or datadir.disk_full or not datadir.joining:
             raise
-        log.warning(f"start: {error.reason}")
-        return NodeState(WAIT, condition=INCOMPLETE_SST)
+        daemon.log.warning(f"start: {error.reason}")
+        return GaleraState(WAIT, condition=INCOMPLETE_SST)
     if seqno < 0 and grastate and (interrupted_bootstrap := datadir.pending_bootstrap()):
         uuid, seqno = interrupted_bootstrap
         intact = intact and seqno >= 0
     if seqno < 0:
         return _without_position(datadir, cluster if intact else NO_UUID)
     if grastate is None and datadir.joining and uuid == cluster:
-        # InnoDB's files may have arrived before the rest of an SST, or a backup was restored after a failed join.
-        return NodeState(WAIT, cluster, condition=UNKNOWN)
+        # The position cannot be trusted. An interrupted SST may have delivered only InnoDB's files, or a backup was
+        # restored after a failed join.
+        return GaleraState(WAIT, cluster, condition=UNKNOWN)
     if grastate is None:
-        return NodeState(WAIT, uuid, seqno, RECOVERED, view=datadir.view())
+        return GaleraState(WAIT, uuid, seqno, RECOVERED, view=datadir.view())
     if grastate.safe:
-        return NodeState(WAIT, uuid, seqno, SAFE_TO_BOOTSTRAP, view=datadir.view())
-    return NodeState(WAIT, uuid, seqno, NORMAL if intact else INTERRUPTED_DDL, view=datadir.view())
+        return GaleraState(WAIT, uuid, seqno, SAFE_TO_BOOTSTRAP, view=datadir.view())
+    return GaleraState(WAIT, uuid, seqno, NORMAL if intact else INTERRUPTED_DDL, view=datadir.view())
 
 
-def _after_failed_join(datadir: Datadir, wsrep_recover: Callable[[], Result]) -> NodeState:
+def _after_failed_join(daemon: Daemon, datadir: Datadir, server: Command) -> GaleraState:
     """Classify a datadir whose server exited after it had requested a state transfer. Raises as ``read_position``."""
     before = datadir.untouched_position()
-    if before is None or _parse_recovery(wsrep_recover()) != before:
-        return NodeState(WAIT, condition=INCOMPLETE_SST)
+    if before is None or _parse_recovery(_run_wsrep_recover(daemon, server)) != before:
+        return GaleraState(WAIT, condition=INCOMPLETE_SST)
     datadir.restore_position(*before)
-    return NodeState(WAIT, *before)
+    return GaleraState(WAIT, *before)
 
 
-def _without_position(datadir: Datadir, cluster: str) -> NodeState:
+def _without_position(datadir: Datadir, cluster: str) -> GaleraState:
     """Classify a datadir in which InnoDB has no position. *cluster* is the UUID in ``grastate.dat``, if any."""
     if not datadir.has_user_data():
-        return NodeState(WAIT, condition=INCOMPLETE_SST if datadir.joining and not datadir.initialised else NORMAL)
+        return GaleraState(WAIT, condition=INCOMPLETE_SST if datadir.joining and not datadir.initialised else NORMAL)
     if cluster == NO_UUID:
-        return NodeState(WAIT, condition=STANDALONE)
+        return GaleraState(WAIT, condition=STANDALONE)
     if not datadir.joining:
         raise UnreadableData("InnoDB has lost its Galera position")
-    return NodeState(WAIT, condition=INCOMPLETE_SST)
+    return GaleraState(WAIT, condition=INCOMPLETE_SST)
+
+
+def _run_wsrep_recover(daemon: Daemon, server: Command) -> Result:
+    daemon.require_datadir_unused()
+    return daemon.host.run(
+        [*server.argv, "--wsrep-recover", "--skip-log-error", "--skip-networking"],
+        # Give the crash recovery most of the start's time. The server does not repeat the recovery, so it then starts
+        # quickly.
+        timeout=daemon.deadline.share(0.9).remaining(),
+        user=server.user,
+        # The resource's name in the environment lets a stop find the recovery process if the agent is killed meanwhile.
+        env={"PATH": BASE_PATH, "LANG": "C.UTF-8", TAG: daemon.context.instance},
+    )
 
 
 def _parse_recovery(result: Result) -> tuple[str, int]:

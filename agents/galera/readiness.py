@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.agents.common.clustered import Diverged
-from quorate.agents.common.sql_readiness import WriteWaits, commit_write, disk_shortage, explain_wait, with_disk_state
+from quorate.agents.common.sql_readiness import WriteWaits, commit_write, disk_problem, explain_wait, with_disk_state
 from quorate.agents.common.sql_waits import Waits
 from quorate.agents.common.state import parse_integer
 from quorate.agents.galera.client import Component, GaleraClient, NotServing, ReplicationOff
@@ -15,14 +15,14 @@ from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.disk import DiskProbe
 
 # A replicated commit returns only after all members have received it. WSREP_LAST_WRITTEN_GTID() would be more direct,
-# but in MariaDB 10.11 a new session inherits it from the previous one of its thread.
+# but in MariaDB 10.11 a new session inherits that value from the previous session of its thread.
 EVIDENCE = "SHOW GLOBAL STATUS LIKE 'wsrep_replicated'"
-# Seconds for the disk to show that it is not the cause of a timeout.
+# Seconds for the disk test that follows a timeout.
 DISK_TIMEOUT = 0.3
 FLOW_CONTROL = "SHOW GLOBAL STATUS LIKE 'wsrep_flow_control_%'"
 
 
-class ReadinessCheck:
+class GaleraReadiness:
     """Checks the server of *agent* through *client*. Keep the object between checks, so that it notices a hung disk."""
 
     def __init__(self, agent: Daemon, client: GaleraClient, waits: Waits) -> None:
@@ -42,7 +42,8 @@ class ReadinessCheck:
         except NotServing as error:
             raise OcfError(DEGRADED, with_disk_state(self._agent, error.detail)) from None
         except HealthCheckError as error:
-            # A monitor could not exit during a stall that all nodes share, and its timeout would restart every server.
+            # A monitor does not test the disk. If the disks of all nodes stalled, no monitor could exit, and Pacemaker
+            # would restart every server.
             if error.timed_out and self._agent.context.action != "monitor":
                 self._require_working_disk()
             if isinstance(error, WriteWaits):
@@ -56,9 +57,9 @@ class ReadinessCheck:
         try:
             require_working_disk(self._disk, DISK_TIMEOUT)
         except OcfError:
-            # The error ENOSPC does not say whether space or inodes are lacking.
-            if shortage := disk_shortage(self._agent):
-                raise OcfError(DEGRADED, shortage) from None
+            # Check the file system, because the error ENOSPC does not say whether space or inodes are lacking.
+            if disk_state := disk_problem(self._agent):
+                raise OcfError(DEGRADED, disk_state) from None
             raise
 
     def _find_cause(self, table: str, deadline: Deadline) -> str:
@@ -75,7 +76,10 @@ class ReadinessCheck:
         return cause
 
     def _measure(self, deadline: Deadline) -> Component:
-        """Return the primary component, and set the gauges. Another thread may read them during the query."""
+        """Return the server's primary component, and update the metrics' gauges.
+
+        Another thread may read the gauges while the query runs.
+        """
         primary = size = state = 0
         try:
             component = self._client.require_serving(deadline)

@@ -1,6 +1,6 @@
 """The Galera agent's node attributes and marker files.
 
-The private attribute ``quorate-RESOURCE`` holds a :class:`NodeState` as one value, so that it changes atomically:
+The private attribute ``quorate-RESOURCE`` holds a :class:`GaleraState` as one value, so that it changes atomically:
 
 * ``wait:UUID:SEQNO:CONDITION[/VIEW][:FAILURES]``: the server is stopped, and its datadir is at this position.
 * ``boot:UUID:SEQNO:CONDITION[/VIEW][:FAILURES]``: the node won the election and is bootstrapping a primary component.
@@ -155,7 +155,7 @@ DIVERGED = StateFile(
 )
 
 
-class NodeState:
+class GaleraState:
     """The state that one node publishes.
 
     *uuid* is the cluster state UUID. *seqno* is -1 if the datadir has no position. *view* holds the shortened member
@@ -209,7 +209,7 @@ class NodeState:
         return f"{self.phase}:{self.uuid}:{self.seqno}:{self.condition}{view}{failures}"
 
     @classmethod
-    def decode(cls, text: str) -> NodeState | None:
+    def decode(cls, text: str) -> GaleraState | None:
         """Parse an attribute value. Return None if it is malformed. An unrecognised condition becomes UNKNOWN."""
         fields = text.split(":")
         phase = next((known for known in _PUBLISHED_PHASES if known == fields[0]), None)
@@ -256,16 +256,16 @@ class TransferFailure:
 class GaleraStore(DatabaseStore):
     """Access to the node attributes, and to the markers in ``/run/quorate``."""
 
-    def node_states(self) -> dict[str, NodeState]:
+    def node_states(self) -> dict[str, GaleraState]:
         """Return the published state of each configured node. The group port verifies that a server is alive."""
         peers = self.peers()
         states = {}
         for node, text in self.published().items():
-            state = NodeState.decode(text)
+            state = GaleraState.decode(text)
             if state is None or node not in peers:
                 continue
             if state.phase in (RUN, TRANSFER) and not self.group_port_accepts(node):
-                state = NodeState(UNREACHABLE, state.uuid)
+                state = GaleraState(UNREACHABLE, state.uuid)
             states[node] = state
         return states
 

@@ -6,7 +6,6 @@ The logs that are read here only supply the text of a message.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -18,32 +17,36 @@ from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.process import POLL_INTERVAL, SIGCONT, SIGTERM, Process
 
 if TYPE_CHECKING:
+    from quorate.lib.ocf.supervised import Processes
     from quorate.lib.system.host import Host
 
-# Seconds between two transfers: this much for each failure in a row, up to the maximum. The first retry is immediate.
+# The delay in seconds before a failed state transfer is retried. It grows by RETRY_DELAY with each failure in a row, up
+# to the maximum. The first retry is immediate.
 RETRY_DELAY = 30.0
 MAX_RETRY_DELAY = 120.0
 BACKUP_LOGS = ("mariabackup.backup.log", "mariadb-backup.backup.log")
+# MariaDB's SST script on the joiner logs these words, and no code, if the donor has failed.
+_ON_DONOR = "on donor"
 _DONOR = re.compile(r"requested state transfer from .*Selected \S+ \(([\w.-]+)\)")
 _FAILURE = re.compile(r"State transfer to .* failed: (.*)|WSREP_SST: \[ERROR\] (.*?)(?: \(\d+ [\d:.]+\))?$")
 
 
-def end_helpers(host: Host, server: Process, find: Callable[[], list[Process]], deadline: Deadline) -> None:
-    """Terminate the SST scripts below *server*, which are among the processes that *find* returns.
+def end_helpers(host: Host, server: Process, processes: Processes, deadline: Deadline) -> None:
+    """Terminate the SST scripts below *server*, which are among the resource's *processes*.
 
-    MariaDB does not shut down while they run. Killed at the stop's timeout, it would not leave the cluster in order,
-    and a donor that is the only other member would lose its quorum. Without them, it leaves at once.
+    MariaDB does not shut down while these scripts run. If it were killed at the stop's timeout, it would not leave the
+    cluster cleanly, and a donor that is the only other member would lose its quorum.
     """
     signalled: set[int] = set()
     while not deadline.passed():
-        candidates = find()
+        candidates = processes.members()
         family = {server.pid} | signalled
         while children := {process.pid for process in candidates if process.parent in family} - family:
             family |= children
         helpers = {process.pid for process in candidates} & family - {server.pid}
         if not helpers:
             return
-        # Only once, because a script cleans up when it gets the signal.
+        # Signal each script only once, because a second signal would interrupt its cleanup.
         for pid in helpers - signalled:
             host.kill(pid, SIGTERM)
             host.kill(pid, SIGCONT)
@@ -67,7 +70,7 @@ def find_failure(log: list[str]) -> TransferFailure | None:
                 causes.append(match[1] or match[2])
     if not causes:
         return None
-    cause = next((cause for cause in causes if "on donor" in cause), causes[0])
+    cause = next((cause for cause in causes if _ON_DONOR in cause), causes[0])
     return TransferFailure(donor=donor, cause=redact(cause))
 
 
@@ -82,7 +85,7 @@ def record_failure(store: GaleraStore, log: list[str]) -> None:
 
 
 def publish_donor_error(host: Host, store: GaleraStore, datadir: str) -> None:
-    """Publish why this node's last backup for an SST failed, or that it did not. Raises OcfError."""
+    """Publish why this node last failed as the donor of an SST, or that it did not fail. Raises OcfError."""
     for path in (f"{datadir}/{name}" for name in BACKUP_LOGS):
         line = "".join(host.files.tail(path, 1))
         if line:
@@ -95,15 +98,18 @@ def describe_failures(store: GaleraStore) -> str:
     failure = store.last_transfer_failure()
     if failure is None:
         return ""
-    # Otherwise the donor's log may be that of an earlier transfer.
-    if "on donor" in failure.cause:
+    # Use the donor's error only if the donor failed. Otherwise that error may be from an earlier transfer.
+    if _ON_DONOR in failure.cause:
         with suppress(OcfError):
             failure.cause = store.donor_errors().get(failure.donor) or failure.cause
     return failure.describe()
 
 
 def require_retry_due(store: GaleraStore) -> None:
-    """Raise OcfError(ERR_GENERIC) if transfers keep failing and the last one is recent. Each one loads a donor."""
+    """Raise OcfError(ERR_GENERIC) if transfers keep failing and the last failure is recent.
+
+    Every retry slows a donor down.
+    """
     failure = store.last_transfer_failure()
     if failure and failure.count > 1 and 0 <= failure.age < min(failure.count * RETRY_DELAY, MAX_RETRY_DELAY):
         raise OcfError(ERR_GENERIC, describe_failures(store))

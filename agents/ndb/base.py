@@ -8,7 +8,7 @@ from __future__ import annotations
 from quorate.agents.common.clustered import Clustered, peers_parameter
 from quorate.agents.common.parameters import port_parameter
 from quorate.agents.ndb import config
-from quorate.agents.ndb.client import ManagementClient, Sessions
+from quorate.agents.ndb.client import ManagementClient, ManagementSessions
 from quorate.lib.ocf.declare import Parameter, UnitOverride
 from quorate.lib.rc import ERR_ARGS, OcfError
 from quorate.lib.system.process import Process
@@ -36,7 +36,7 @@ class NdbNode(Clustered):
     """A management, data or SQL node of an NDB cluster."""
 
     unit_override = UnitOverride()
-    # The lowest node id of this node type, and the name that ndb_sign_keys gives its certificate.
+    # The lowest NDB node id of this node type, and the name that ndb_sign_keys gives the type's certificate.
     first_node_id = 0
     certificate_name = ""
     # Process names of this node type, and the files that it locks in its data directory.
@@ -45,7 +45,7 @@ class NdbNode(Clustered):
     # The parameter that names the management nodes' port.
     management_parameter = "management_port"
 
-    _sessions: Sessions | None = None
+    _sessions: ManagementSessions | None = None
 
     def address(self) -> str:
         """Return this node's address. Raises OcfError(ERR_ARGS) if ``peers`` does not list it."""
@@ -95,7 +95,7 @@ class NdbNode(Clustered):
         addresses = [(address, port) for address in sorted(self.peers().values(), key=lambda address: address != own)]
         return ManagementClient(self.host, addresses, self.certificate(), self.sessions())
 
-    def sessions(self) -> Sessions:
+    def sessions(self) -> ManagementSessions:
         """Return the sessions with the management nodes, which the sentinel keeps from one check to the next."""
-        self._sessions = self._sessions or Sessions(self.host)
+        self._sessions = self._sessions or ManagementSessions(self.host)
         return self._sessions

@@ -49,7 +49,7 @@ def require_control_files(files: Files, file_system: str) -> None:
                     empty.add(fragment)
     if lost := (invalid | (with_rows - empty)) - valid:
         raise ValueError(f"The checkpoint file LCP/*/{min(lost)}.ctl is missing or invalid")
-    # NDB's own tables are checkpointed before a node first counts as started.
+    # NDB checkpoints its own system tables before a node first counts as started, so some control file must be valid.
     if tables and not valid:
         raise ValueError("The directory LCP has no valid checkpoint")
 

@@ -8,7 +8,7 @@ A request takes 0.2 ms, compared with 180 ms for running ``ndb_mgm``.
 
 from __future__ import annotations
 
-from quorate.lib.probes.tcp import Connection, HealthCheckError, TlsVerificationError
+from quorate.lib.probes.tcp import HealthCheckError, ProbeConnection, TlsVerificationError
 from quorate.lib.system.addresses import with_port
 from quorate.lib.system.deadline import Deadline
 
@@ -29,7 +29,8 @@ MAX_REPLY_BYTES = 1 << 20
 TLS_REQUIRED_REPLY = "Authorization failed"
 # Seconds to wait for one management node's status reply before trying the next.
 STATUS_TIMEOUT = 1.0
-# Seconds for which a TLS session is used again. A new one shows that the server still accepts the certificate.
+# Seconds for which a TLS session is used again. A new session then verifies that the server still accepts the
+# certificate.
 SESSION_LIFETIME = 30.0
 
 
@@ -50,7 +51,7 @@ class NodeStatus:
         return f"{self.status}, start phase {self.phase}" if self.status == STARTING else self.status
 
 
-class Sessions:
+class ManagementSessions:
     """Keeps one TLS session with each management node, for requests that are safe to send twice. Thread-safe.
 
     The sentinel asks several times a second, and a handshake costs both sides about 10 ms of CPU time.
@@ -82,7 +83,8 @@ class Sessions:
         is_kept = False
         try:
             lines = session.send(command, deadline)
-            # Another thread may have left its session there meanwhile.
+            # Keep the TLS session for the next request, unless another thread has already stored a session for this
+            # address.
             is_kept = session.uses_tls() and self._idle.setdefault(address, session) is session
             return lines
         finally:
@@ -93,7 +95,9 @@ class Sessions:
 class ManagementClient:
     """A client that tries the management nodes at *addresses* in order. See :func:`request` for *certificate*."""
 
-    def __init__(self, host: Host, addresses: list[tuple[str, int]], certificate: str, sessions: Sessions) -> None:
+    def __init__(
+        self, host: Host, addresses: list[tuple[str, int]], certificate: str, sessions: ManagementSessions
+    ) -> None:
         self._host = host
         self._addresses = addresses
         self._certificate = certificate
@@ -125,7 +129,7 @@ class ManagementClient:
         return any(node_id in statuses and statuses[node_id].status not in NOT_CONNECTED for statuses in replies)
 
     def _status_replies(self, deadline: Deadline, node_type: str = "NDB") -> Iterator[dict[int, NodeStatus]]:
-        """Yield each management node's reply. One that is isolated or has just started sees no data nodes."""
+        """Yield each management node's reply. An isolated or newly started management node sees no data nodes."""
         first_error = ""
         responded = False
         for address in self._addresses:
@@ -146,7 +150,7 @@ class ManagementClient:
         for address in self._addresses:
             try:
                 lines = self._request(address, ("show config", f"NodeId: {node_id}"), deadline)
-                # A data node also reads the API slots only when it starts.
+                # Include the host names of the API slots, which a data node also reads only when it starts.
                 hosts = self._request(address, ("show config", "Name: HostName"), deadline)
             except HealthCheckError as error:
                 last_error = error
@@ -198,7 +202,7 @@ class _Session:
     def __init__(self, host: Host, address: tuple[str, int], deadline: Deadline, certificate: str) -> None:
         self.expires = Deadline(host.clock, SESSION_LIFETIME)
         self._certificate = certificate
-        self._connection = Connection(host, address, deadline)
+        self._connection = ProbeConnection(host, address, deadline)
         self._tls: TlsConnection | None = None
 
     def uses_tls(self) -> bool:
@@ -217,7 +221,7 @@ class _Session:
         self._connection.close()
 
 
-def _send(channel: Connection | TlsConnection, command: Iterable[str]) -> list[str]:
+def _send(channel: ProbeConnection | TlsConnection, command: Iterable[str]) -> list[str]:
     channel.send(("\n".join(command) + "\n\n").encode())
     data = b""
     while not data.endswith(b"\n\n"):
@@ -227,7 +231,7 @@ def _send(channel: Connection | TlsConnection, command: Iterable[str]) -> list[s
     return data.decode("utf-8", "replace").splitlines()
 
 
-def _start_tls(connection: Connection, certificate: str) -> TlsConnection:
+def _start_tls(connection: ProbeConnection, certificate: str) -> TlsConnection:
     """Upgrade *connection* to TLS. Raises TlsVerificationError."""
     if not certificate:
         raise TlsVerificationError(
@@ -238,7 +242,8 @@ def _start_tls(connection: Connection, certificate: str) -> TlsConnection:
     from quorate.lib.probes.tls import TlsConnection, load_identity
 
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    # NDB certificates name a node type, not a host. The CA certificate is in the same file.
+    # Do not check the host name, because NDB certificates name a node type and not a host. The CA certificate is in the
+    # same file as the node's certificate.
     context.check_hostname = False
     try:
         load_identity(context, f"{certificate}-cert", f"{certificate}-private-key")
@@ -250,7 +255,7 @@ def _start_tls(connection: Connection, certificate: str) -> TlsConnection:
 
 
 def status(
-    sessions: Sessions, address: tuple[str, int], node_type: str, deadline: Deadline, certificate: str = ""
+    sessions: ManagementSessions, address: tuple[str, int], node_type: str, deadline: Deadline, certificate: str = ""
 ) -> dict[int, NodeStatus]:
     """Return ``{node id: status}`` for one *node_type* (``NDB``, ``MGM`` or ``API``). Raises HealthCheckError."""
     lines = sessions.request(address, ("get status", f"types: {node_type}"), deadline, certificate)

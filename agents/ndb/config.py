@@ -18,6 +18,8 @@ FIRST_DATA_ID = 11
 FIRST_SQL_ID = 21
 FIRST_API_ID = 31
 MAX_HOSTS = 10
+# The data node's option for a partial start. With no ids after it, the data node waits for all others.
+NOWAIT_NODES = "--nowait-nodes="
 # API slots per host, for programs such as ndb_desc and ndb_restore.
 API_SLOTS_PER_HOST = 2
 MAX_NODE_ID = 255
@@ -38,7 +40,7 @@ CLUSTER_LOG = "/var/log/mysql/ndb-cluster.log"
 TLS_MODES = ("allow", "prefer", "require")
 _TLS_SETTINGS = {"prefer": ("RequireCertificate",), "require": ("RequireCertificate", "RequireTls")}
 
-# NDB rejects smaller values with only a generic parse error.
+# The minimum values in milliseconds. NDB rejects smaller values with only a generic parse error.
 _MINIMUM_MS = {"heartbeat_interval": 100, "arbitration_timeout": 10, "gcp_interval": 20}
 
 FIXED_SETTINGS = (
@@ -47,9 +49,9 @@ FIXED_SETTINGS = (
     ("StartPartialTimeout", "0"),
     ("StartPartitionedTimeout", "0"),
     ("StartFailureTimeout", "0"),
-    # A failed data node exits, and Pacemaker restarts it.
+    # Make a failed data node exit instead of restarting itself, so that Pacemaker restarts it.
     ("StopOnError", "1"),
-    # Enough for a full control plane: seven OpenStack services used 571 schema objects.
+    # Enough tables for a full control plane: seven OpenStack services used 571 schema objects.
     ("MaxNoOfTables", "1024"),
     ("MaxNoOfAttributes", "16000"),
     ("MaxNoOfOrderedIndexes", "2048"),
@@ -58,7 +60,7 @@ FIXED_SETTINGS = (
 )
 
 
-class Settings:
+class NdbSettings:
     """The configurable values. Sizes use NDB's notation (``256M``), and times are in milliseconds.
 
     *options* are ``Name=Value`` lines for ``[ndbd default]``, which override the generated ones. *tls* is one of
@@ -160,7 +162,7 @@ def connectstring(peers: Mapping[str, str], port: int, own: str = "") -> str:
     return ",".join(with_port(peers[node], port) for node in ordered)
 
 
-def render(peers: Mapping[str, str], settings: Settings) -> str:
+def render(peers: Mapping[str, str], settings: NdbSettings) -> str:
     """Return ``config.ini`` for *peers* (``{node: address}``). Raises ValueError for invalid settings."""
     for name, minimum in _MINIMUM_MS.items():
         if getattr(settings, name) < minimum:
@@ -214,7 +216,8 @@ def render(peers: Mapping[str, str], settings: Settings) -> str:
                 "mysqld", [("NodeId", str(FIRST_SQL_ID + number)), ("HostName", address), ("ArbitrationRank", "2")]
             )
         )
-    # An API node reads and writes every table without logging in, and a slot without HostName admits any host.
+    # Give every API slot a HostName. An API node reads and writes every table without logging in, and a slot without
+    # HostName admits any host.
     slots = [
         address for address in (*peers.values(), *map(_api_host, settings.api_hosts)) for _ in range(API_SLOTS_PER_HOST)
     ]

@@ -126,10 +126,9 @@ class NdbData(NdbNode):
     _disk: DiskProbe | None = None
 
     def store(self) -> DataNodeStore:
-        return DataNodeStore(self.context, self.params, self.node, self.peers)
+        return DataNodeStore(self.context, self.params)
 
-    def validate(self) -> None:
-        super().validate()
+    def validate_service(self) -> None:
         self.groups()
 
     def groups(self) -> tuple[tuple[str, ...], ...]:
@@ -142,20 +141,15 @@ class NdbData(NdbNode):
     # --- start
 
     def command(self) -> Command:
-        return self.node_command(())
-
-    def node_command(self, without: tuple[str, ...]) -> Command:
-        """Return the data node's command line, with ``--nowait-nodes`` for the nodes named in *without*."""
         params = self.params
-        peers = list(self.peers())
-        ids = ",".join(str(config.node_id(self.first_node_id, peers, node)) for node in without)
         argv = [
             params.text("binary"),
             *params.text("options").split(),
-            # The last occurrence of an option counts, also over my.cnf. --initial would erase the data.
+            # Turn off --initial, which would erase the data. The last occurrence of an option counts, and overrides
+            # my.cnf.
             "--skip-initial",
             "--skip-initial-start",
-            f"--nowait-nodes={ids}",
+            config.NOWAIT_NODES,
             "--foreground",
             f"--ndb-connectstring={self.connectstring()}",
             f"--ndb-nodeid={self.own_id()}",
@@ -170,22 +164,20 @@ class NdbData(NdbNode):
         return (self.address(), self.params.number("port"))
 
     def launch(self) -> None:
-        from quorate.agents.ndb.start import Start
+        from quorate.agents.ndb.start import DataNodeStart
 
         store = self.store()
         try:
-            Start(
+            DataNodeStart(
                 self.params,
                 store=store,
                 client=self.management_client(),
-                startup=self.startup,
+                daemon=self,
                 own_id=self.own_id(),
                 groups=self.groups(),
-                command=self.node_command,
-                announce_running=self.announce_running,
             ).run()
         except Exception:
-            # Peers must not wait for this node: Pacemaker retries it only after their starts have returned.
+            # Peers must not wait for this node: Pacemaker retries this start only after the peers' starts return.
             store.clear()
             raise
 
@@ -194,7 +186,7 @@ class NdbData(NdbNode):
         from quorate.agents.ndb.error_log import read_error
 
         pid = self.processes.pid()
-        error = read_error(self.host.files, self.params.text("datadir"), self.own_id(), pid) if pid else ""
+        error = read_error(self.host.files, self.params.text("datadir"), self.own_id(), pid).text if pid else ""
         return [f"ERROR -- {error}"] if error else []
 
     def on_running(self) -> None:
@@ -223,7 +215,8 @@ class NdbData(NdbNode):
     # --- stop
 
     def before_stop(self) -> None:
-        # Clear the state first, so that data nodes that stop together do not count on each other.
+        # Clear this node's published state first, so that data nodes that stop together do not take each other for
+        # running.
         self.store().clear()
         from quorate.agents.ndb.stop import stop_gracefully
 
@@ -231,9 +224,10 @@ class NdbData(NdbNode):
         try:
             record = self.processes.record()
             if record and self.processes.main():
-                # A node restart that is interrupted here has not failed.
+                # A node restart that this stop interrupts must not count as a failed restart.
                 self.store().forget_restart()
-                # NDB would refuse to stop the last node of a second cluster, which would go on accepting writes.
+                # Skip the graceful stop if this node belongs to a second, smaller cluster. NDB would refuse to stop the
+                # last node of that cluster, which would go on accepting writes.
                 if not self._find_larger_cluster(self.check_deadline()):
                     stop_gracefully(self.context, self.management_client(), self.own_id(), record, deadline)
         except Exception as error:
@@ -268,19 +262,23 @@ class NdbData(NdbNode):
                 raise not_connected
 
     def check_readiness(self, deadline: Deadline) -> None:
-        """For the sentinel, check the disk too. NDB keeps a node whose disk hangs, and no commit becomes durable."""
+        """For the sentinel, check the disk too.
+
+        NDB does not remove a node whose disk hangs, and no commit becomes durable meanwhile.
+        """
         from quorate.lib.ocf.readiness import ACTION, Unverified, require_working_disk
         from quorate.lib.system.disk import DiskProbe
 
         if self.context.action != ACTION:
-            super().check_readiness(deadline)
+            self.require_health(deadline)
             return
         self._disk = self._disk or DiskProbe(self.params.text("datadir"))
         require_working_disk(self._disk, DISK_TIMEOUT)
         try:
             self.check_health(deadline)
         except HealthCheckError as error:
-            # The monitor judges this. With a verdict, this node would count as one that can replace a peer.
+            # Report the readiness as unknown, and leave the failure to the monitor. With any other result, the
+            # sentinels would count this node as able to replace a peer.
             raise Unverified(error.detail) from None
 
     def engine(self) -> Engine:
@@ -294,7 +292,7 @@ class NdbData(NdbNode):
             nodes=tuple(self.peers()) if all(len(group) > 1 for group in self.groups()) else (),
             port=self.params.number("port"),
             has_started=self._has_started,
-            processes=lambda: self.processes.members(by_tag=False),
+            processes=self.processes,
         )
 
     def _has_started(self, deadline: Deadline) -> bool:
@@ -316,9 +314,9 @@ class NdbData(NdbNode):
         return [node for node, gci in last.items() if gci >= max(last.values()) - GCI_TOLERANCE]
 
     def _find_larger_cluster(self, deadline: Deadline) -> list[str]:
-        """Return the started data nodes outside this node's cluster, if they outnumber it. Raises HealthCheckError.
+        """Return the started data nodes outside this node's cluster, if they outnumber the nodes inside.
 
-        The management nodes show every data node as started, whichever cluster it belongs to.
+        Raises HealthCheckError. The management nodes show every data node as started, whichever cluster it belongs to.
         """
         total = len(self.peers())
         if total < 3 or not 0 < 2 * len(self._members()) < total:
@@ -333,11 +331,11 @@ class NdbData(NdbNode):
         # A restart would not help: the cluster works without management nodes, and a slow start would only begin again.
         if self.context.action != "start" and isinstance(error, (StillStarting, ManagementUnavailable)):
             return OcfError(DEGRADED, error.detail)
-        return super().diagnose(error)
+        return self.default_diagnosis(error)
 
     def inspect(self) -> str:
         try:
-            super().inspect()
+            self.inspect_readiness()
         except SecondCluster as error:
             raise Diverged(ERR_GENERIC, error.detail) from None
         except RestartingAgain as error:
@@ -350,7 +348,7 @@ class NdbData(NdbNode):
     def membership(self) -> Membership | None:
         from quorate.agents.common.membership import Membership
 
-        # NDB has no cluster id.
+        # Leave the cluster's identity empty, because NDB has no cluster id.
         return Membership("", self._members()) if self.node() in self._started(self.check_deadline()) else None
 
     def require_not_diverged(self) -> None:

@@ -1,7 +1,7 @@
-"""MySQL Cluster's part in the sentinels' rule.
+"""How the sentinels test NDB's nodes. :mod:`quorate.agents.sentinel.decide.rule` decides on the results.
 
-A data node answers only its own cluster, so the peers cannot send it a request. Its own sentinel therefore times how
-long it waits for a CPU. The other data nodes remove it as soon as its connections are closed.
+A data node answers only its own cluster, so the peers cannot send it a request. The local sentinel therefore measures
+how long the data node waits for a CPU. The other data nodes remove a node as soon as its connections are closed.
 """
 
 from __future__ import annotations
@@ -18,18 +18,21 @@ from quorate.agents.common.engine import Confirmation, Engine, Peer, Probe, Requ
 from quorate.agents.common.sql_probes import FULL_SIZED_READ, reads
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.system.deadline import Deadline
-from quorate.lib.system.process import Process
 
 if TYPE_CHECKING:
+    from quorate.lib.ocf.supervised import Processes
     from quorate.lib.system.host import Host
 
 POLL_INTERVAL = 0.05
 _WAITING_STATES = (b"R", b"T")
-"""Runnable, and suspended by a signal. See proc_pid_stat(5)."""
+"""The process states in which a thread waits to run: R (runnable) and T (suspended). See proc_pid_stat(5)."""
 
 
 class SqlNodeEngine(Engine):
-    """An SQL node has no data. *check_health* raises HealthCheckError unless it is connected to the data nodes."""
+    """The sentinel's access to the local SQL node, which stores no rows.
+
+    *check_health* raises HealthCheckError unless the SQL node is connected to the data nodes.
+    """
 
     def __init__(self, host: Host, *, nodes: tuple[str, ...], port: int, check_health: Send) -> None:
         super().__init__(nodes=nodes, client_ports=(port,))
@@ -45,7 +48,10 @@ class SqlNodeEngine(Engine):
 
 
 class DataNodeEngine(Engine):
-    """*has_started* returns whether the local data node has all data, and *processes* returns its processes."""
+    """The sentinel's access to the local data node.
+
+    *has_started* returns whether the data node has all data. *processes* are the data node's processes.
+    """
 
     def __init__(
         self,
@@ -53,7 +59,7 @@ class DataNodeEngine(Engine):
         nodes: tuple[str, ...],
         port: int,
         has_started: Callable[[Deadline], bool],
-        processes: Callable[[], Collection[Process]],
+        processes: Processes,
     ) -> None:
         super().__init__(nodes=nodes, replication_ports=(port,), client_service="ndb-sql")
         self._has_started = has_started
@@ -69,7 +75,7 @@ class DataNodeEngine(Engine):
 
     @contextmanager
     def _turns_on_a_cpu(self, deadline: Deadline) -> Iterator[Send]:
-        yield partial(await_cpu_time, [process.pid for process in self._processes()])
+        yield partial(await_cpu_time, [process.pid for process in self._processes.members(by_tag=False)])
 
 
 def await_cpu_time(pids: Collection[int], deadline: Deadline) -> None:
@@ -95,7 +101,7 @@ def _wants_cpu(pids: Collection[int]) -> bool:
 
 
 def _stat(directory: str) -> list[bytes]:
-    """Return the fields after the command's name, or none if the thread has exited."""
+    """Return the fields of a thread's ``stat`` file after the command name, or none if the thread has exited."""
     try:
         return Path(directory, "stat").read_bytes().rpartition(b")")[2].split()
     except OSError:

@@ -5,18 +5,18 @@
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import parse_peers
 from quorate.agents.common.filtered import PACKET_FILTER_SOURCES, packet_filter_parameter
 from quorate.agents.common.parameters import (
     MYSQL_USER,
     check_timeout_parameter,
     log_parameter,
+    parse_peers,
     port_parameter,
     supervision_parameters,
 )
 from quorate.agents.ndb import client, config
 from quorate.agents.ndb.base import BIN_DIR, CERTIFICATES, PEERS, NdbNode
-from quorate.agents.ndb.config import Settings
+from quorate.agents.ndb.config import NdbSettings
 from quorate.lib.ocf.declare import Action, Command, Parameter, ServiceFile
 from quorate.lib.ocf.params import Params
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
@@ -27,7 +27,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.agents.common.packet_filter.rules import PortGuard
 
-DEFAULTS = Settings()
+DEFAULTS = NdbSettings()
 
 CONFIG_INI = ServiceFile(
     "{datadir}/config.ini",
@@ -46,7 +46,7 @@ def configuration(params: Params, kept_gcp_interval: int | None = None) -> str:
 
     *kept_gcp_interval* is in milliseconds, and overrides the parameter.
     """
-    settings = Settings(
+    settings = NdbSettings(
         replicas=params.number("replicas"),
         data_memory=params.text("data_memory"),
         transaction_memory=params.text("transaction_memory"),
@@ -214,8 +214,7 @@ class NdbMgmd(NdbNode):
     needs_filter = True
     filter_parameters = ("port", "data_port", "api_hosts", "user")
 
-    def validate(self) -> None:
-        super().validate()
+    def validate_service(self) -> None:
         configuration(self.params)
 
     def guards(self) -> list[PortGuard]:
@@ -235,7 +234,8 @@ class NdbMgmd(NdbNode):
             params.text("binary"),
             "--nodaemon",
             f"--config-file={self.config_path()}",
-            # Without the cache, an old configuration cannot override the file, and no other ndb_mgmd has to be up.
+            # Disable ndb_mgmd's configuration cache, so that an old configuration cannot override config.ini, and no
+            # other ndb_mgmd has to be up.
             "--config-cache=0",
             f"--ndb-nodeid={self.own_id()}",
             f"--bind-address={self.address()}",
@@ -251,9 +251,9 @@ class NdbMgmd(NdbNode):
         self.host.files.write(self.config_path(), content.encode(), 0o640, user=params.text("user"))
 
     def _kept_gcp_interval(self) -> int | None:
-        """Return the interval of the previous start, if the CIB states none and the default differs.
+        """Return the previous start's ``gcp_interval``, if the CIB sets none and that value is not the default.
 
-        The default of 0.3.0 was 50 ms. With the present one, each durable commit of such a cluster would take 3 s.
+        The default of 0.3.0 was 50 ms. With the present default, each durable commit of such a cluster would take 3 s.
         """
         if config.stated_gcp_interval(self.params.given) is not None:
             return None
@@ -267,7 +267,7 @@ class NdbMgmd(NdbNode):
         return previous
 
     def may_delay_start(self) -> bool:
-        # A management node takes part in no election.
+        # The retry of a failed start may always be delayed, because no peer waits for a management node in an election.
         return True
 
     def listens_on(self) -> tuple[str, int]:
@@ -277,7 +277,7 @@ class NdbMgmd(NdbNode):
         client.status(self.sessions(), self.listens_on(), "MGM", deadline, self.certificate())
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
-        # A restart does not fix a certificate.
+        # Report a TLS error as DEGRADED, because a restart does not fix a certificate.
         if isinstance(error, TlsVerificationError) and self.context.action != "start":
             return OcfError(DEGRADED, error.detail)
-        return super().diagnose(error)
+        return self.default_diagnosis(error)

@@ -12,7 +12,7 @@ import hashlib
 from quorate.agents.ndb import config
 from quorate.agents.ndb.client import STARTED, ManagementClient
 from quorate.agents.ndb.state import DataNodeStore
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf import Log
 from quorate.lib.ocf.params import Params
 from quorate.lib.system.deadline import Deadline
 

@@ -44,7 +44,8 @@ STATUS_QUERY = "SHOW GLOBAL STATUS LIKE 'Ndb_number_of_ready_data_nodes'"
 COMMIT_EPOCH_QUERY = "SHOW SESSION STATUS LIKE 'Ndb_last_commit_epoch_session'"
 NODE_ID_QUERY = "SHOW GLOBAL STATUS LIKE 'Ndb_cluster_node_id'"
 IDLE = "FROM information_schema.processlist WHERE command = 'Sleep' AND host LIKE '%:%' AND time >= {seconds}"
-# A connection stays in server_transactions after its commit (MySQL 9.7), so only one with operations counts.
+# A connection stays listed in ndbinfo.server_transactions after its commit (MySQL 9.7). So a transaction counts as open
+# only if it has operations.
 IDLE_CLIENTS_QUERY = (
     f"SELECT id {IDLE} AND id NOT IN (SELECT trx_mysql_thread_id FROM information_schema.innodb_trx)"
     " AND id NOT IN (SELECT mysql_connection_id FROM ndbinfo.server_transactions WHERE count_operations > 0)"
@@ -140,8 +141,7 @@ class NdbSql(NdbNode):
     blocks_port_during_start = False
     drain_timeout = 6.0
 
-    def validate(self) -> None:
-        super().validate()
+    def validate_service(self) -> None:
         datadir = self.params.text("datadir")
         if not self.host.files.exists(f"{datadir}/mysql.ibd"):
             raise OcfError(
@@ -163,15 +163,18 @@ class NdbSql(NdbNode):
             f"--bind-address={','.join(self._bind_addresses())}",
             f"--log-error={params.text('log')}",
             "--mysqlx=OFF",
-            # Otherwise, failed handshakes of HAProxy's check could block its address, and so all clients behind it.
+            # Never block a host for connection errors. Failed handshakes of HAProxy's check could otherwise block the
+            # proxy's address, and with it all of the proxy's clients.
             "--max-connect-errors=4294967295",
-            # A DNS server that does not answer would delay logins and fail that check.
+            # Do not resolve the clients' names. A DNS server that does not answer would delay logins and fail HAProxy's
+            # check.
             "--skip-name-resolve",
             "--ndbcluster",
             f"--ndb-connectstring={self.connectstring()}",
             f"--ndb-nodeid={self.own_id()}",
             *self.tls_options(),
-            # The defaults add up to 4 minutes, during which Pacemaker could not start the data nodes either.
+            # MySQL's default waits add up to 4 minutes. Pacemaker could not start the data nodes while this start
+            # waits.
             f"--ndb-wait-connected={WAIT_CONNECTED}",
             f"--ndb-wait-setup={WAIT_SETUP}",
             "--default-storage-engine=ndbcluster",
@@ -184,7 +187,7 @@ class NdbSql(NdbNode):
             self.host.files.make_dir(self.params.text(name).rpartition("/")[0], 0o755, self.params.text("user"))
 
     def may_delay_start(self) -> bool:
-        # An SQL node takes part in no election.
+        # The retry of a failed start may always be delayed, because no peer waits for an SQL node in an election.
         return True
 
     def listens_on(self) -> tuple[str, int]:
@@ -194,10 +197,10 @@ class NdbSql(NdbNode):
         return [numeric(address) or address for address in (self.params.text("bind") or self.address()).split(",")]
 
     def before_stop(self) -> None:
-        super().before_stop()
+        self.clear_published_state()
         server = self.processes.main()
         if server and not server.stopped:
-            # The check before the drain has too little time for the import.
+            # Import PyMySQL now, because the health check before the drain has too little time for that.
             load_pymysql()
 
     def port_block(self) -> PortBlock:
@@ -206,13 +209,18 @@ class NdbSql(NdbNode):
         return client_port_block(self)
 
     def close_idle_connections(self, deadline: Deadline) -> None:
-        from quorate.agents.common.sql_drain import close_idle_connections
+        from contextlib import suppress
 
-        close_idle_connections(self._close_idle_clients, self.host.clock, deadline)
+        from quorate.agents.common.sql_drain import TRANSACTION_CACHE_TIME, required_idle_time
+
+        with suppress(HealthCheckError):
+            self._close_idle_clients(required_idle_time(deadline), deadline)
+        self.host.clock.sleep(TRANSACTION_CACHE_TIME)
 
     def _close_idle_clients(self, idle_seconds: float, deadline: Deadline) -> None:
-        # MySQL subtracts whole seconds, so a time of 2 is the first that proves a pause of one second.
-        # A time of 1 proves no pause, so it is accepted only when the drain is about to run out of time.
+        # MySQL computes a connection's idle time from whole seconds. So only a reported time of 2 proves that the
+        # connection was idle for a second. A reported time of 1 is accepted only when the drain is about to run out of
+        # time.
         seconds = 2 if idle_seconds > 0.5 else 1
         monitor = SqlMonitor(self.host, self.params)
         for (connection,) in monitor.query(IDLE_CLIENTS_QUERY.format(seconds=seconds), deadline):
@@ -241,18 +249,17 @@ class NdbSql(NdbNode):
 
         return Waits(SqlMonitor(self.host, self.params), NDB, self.node())
 
-    def hindrance(self) -> str:
+    def blocker(self) -> str:
         require_pymysql()
         from quorate.agents.common.sql_readiness import with_disk_state
 
         return with_disk_state(self, self._waits().of_clients(self.check_deadline()))
 
     def deep_check(self) -> None:
-        from quorate.lib.ocf.readiness import require_ready
 
         require_pymysql()
         self._require_own_cluster()
-        require_ready(self.context, self.check_readiness, self.check_deadline())
+        self.monitor_readiness()
 
     def readiness_module(self) -> str:
         return "quorate.agents.common.sql_readiness"
@@ -287,12 +294,12 @@ class NdbSql(NdbNode):
         return SqlNodeEngine(self.host, nodes=nodes, port=self.params.number("port"), check_health=self.check_health)
 
     def _is_in_another_cluster(self) -> bool:
-        """Return whether the server has data nodes, but not the started ones that our management nodes know."""
+        """Return whether the server is connected to data nodes other than our management nodes' started ones."""
         client = self.management_client()
         monitor = SqlMonitor(self.host, self.params)
         deadline = self.check_deadline()
         try:
-            # It differs from own_id() if the server was started by hand.
+            # The server's node id differs from own_id() if the server was started by hand.
             node_id = int(monitor.query(NODE_ID_QUERY, deadline)[0][-1])
             return (
                 any(node.status == STARTED for node in client.data_node_statuses(deadline).values())
@@ -303,7 +310,7 @@ class NdbSql(NdbNode):
             return False
 
     def inspect(self) -> str:
-        super().inspect()
+        self.inspect_readiness()
         self._require_own_cluster()
         ready = SqlMonitor(self.host, self.params).query(STATUS_QUERY, self.check_deadline())[0][-1]
         return f"{ready} data nodes ready"
@@ -326,7 +333,7 @@ class NdbSql(NdbNode):
         overloaded = isinstance(error, mysql.SqlError) and error.code in mysql.TOO_MANY_CONNECTIONS
         if overloaded or isinstance(error, mysql.LoginRefused):
             return OcfError(DEGRADED, error.detail)
-        return super().diagnose(error)
+        return self.default_diagnosis(error)
 
     def _diagnose_no_data_nodes(self, error: HealthCheckError) -> OcfError:
         """Return DEGRADED unless a restart can help: data nodes are running, and the server has not reconnected."""

@@ -1,6 +1,6 @@
 """The NDB agents' node attributes and marker files.
 
-A data node publishes its :class:`NodeState` as one value of the private attribute ``quorate-RESOURCE``:
+A data node publishes its :class:`NdbState` as one value of the private attribute ``quorate-RESOURCE``:
 
 * ``wait:ATTEMPT:GCI:DOWN:GIVEN_UP``: it is starting, e.g. ``wait:1700000000000:42:n2=17,n3=20:n3``.
 * ``run:DIGEST:SHARED``: it is running, e.g. ``run:5f1c:n1=42,n2=42,n3=20``. DIGEST identifies the configuration that it
@@ -25,11 +25,11 @@ if TYPE_CHECKING:
 
 WAIT: Final = "wait"
 RUN: Final = "run"
-# Decoded as RUN, so that no election waits for the node.
+# Readers decode this state as RUN, so that no election waits for a node that is still copying data.
 TRANSFER: Final = "transfer"
 # Never published. Readers substitute it for RUN if no management node reports the data node as started.
 UNREACHABLE: Final = "unreachable"
-# Special values of NodeState.gci.
+# Special values of NdbState.gci.
 UNREADABLE = -1
 EMPTY = 0
 
@@ -54,7 +54,7 @@ NO_DATA_NODES = StateFile(
 )
 
 
-class NodeState:
+class NdbState:
     """The state that one data node publishes. *shared* applies to phase RUN, and the rest to phase WAIT.
 
     Attributes:
@@ -91,7 +91,7 @@ class NodeState:
         return f"{WAIT}:{self.attempt}:{self.gci}:{_encode_gcis(self.down)}:{','.join(sorted(self.given_up))}"
 
     @classmethod
-    def decode(cls, text: str) -> NodeState | None:
+    def decode(cls, text: str) -> NdbState | None:
         """Parse an attribute value. Return None if it is malformed."""
         fields = text.split(":")
         if fields[0] in (RUN, TRANSFER) and len(fields) <= 3:
@@ -126,9 +126,9 @@ def _decode_gcis(text: str) -> dict[str, int] | None:
 class DataNodeStore(DatabaseStore):
     """Access to a data node's attributes and markers."""
 
-    def node_states(self) -> dict[str, NodeState]:
+    def node_states(self) -> dict[str, NdbState]:
         """Return the state of each configured node that has published a valid one."""
-        decoded = {node: NodeState.decode(text) for node, text in self.published().items()}
+        decoded = {node: NdbState.decode(text) for node, text in self.published().items()}
         return {node: state for node, state in decoded.items() if state is not None and node in self.peers()}
 
     def _read_system_files(self) -> tuple[dict[int, str], sysfile.Sysfile]:
@@ -136,12 +136,12 @@ class DataNodeStore(DatabaseStore):
         names = config.names_by_id(config.FIRST_DATA_ID, self.peers())
         return names, sysfile.read(self._host.files, self._params.text("datadir"), own_id)
 
-    def position(self, attempt: int = 0) -> NodeState:
+    def position(self, attempt: int = 0) -> NdbState:
         """Return the WAIT state that describes this node's files. Raises ValueError or OSError if they are invalid."""
         names, system = self._read_system_files()
         last = {node: system.last.get(number, EMPTY) for number, node in names.items()}
         down = {node: last[node] for number, node in names.items() if number in system.down and node != self.node()}
-        return NodeState(WAIT, last[self.node()], down, attempt=attempt)
+        return NdbState(WAIT, last[self.node()], down, attempt=attempt)
 
     def checkpoints(self) -> dict[str, int]:
         """Return each node's last GCI according to this node's files, or nothing if they are missing or invalid."""
@@ -156,8 +156,9 @@ class DataNodeStore(DatabaseStore):
         self.forget_failed_restart()
         self.recovery().mark_running()
         shared = self.checkpoints()
-        self.publish(NodeState(RUN, shared=shared).encode(self.config_digest()))
-        # A new cluster is started before its system files show a checkpoint. Peers need one to detect a divergence.
+        self.publish(NdbState(RUN, shared=shared).encode(self.config_digest()))
+        # In a new cluster, the system files show no checkpoint yet. Let a monitor publish the state again, because the
+        # peers need the checkpoint numbers to detect a divergence.
         if not shared:
             self.mark_publish_pending()
 
@@ -180,7 +181,7 @@ class DataNodeStore(DatabaseStore):
         self._save_restart(str(pid), self.failed_restart())
 
     def unfinished_restart(self) -> int | None:
-        """Return the pid of the last data node, if it was left to the monitor and never seen started."""
+        """Return the pid of the last data node, if its start returned early and it was never seen started."""
         pid, _ = self._restart()
         return parse_integer(pid)
 
@@ -228,7 +229,7 @@ class SqlNodeStore(StateStore):
             since = float(self._host.files.read(path))
         except (OSError, ValueError):
             since = None
-        # A time in the future predates a reboot.
+        # A recorded time that lies in the future is from before a reboot, so restart the timer.
         if since is None or since > now:
             self._host.files.write(path, b"%.3f\n" % now)
             return 0.0

@@ -8,7 +8,7 @@ stops, the nodes leave in turn and the last one requests a system shutdown.
 from __future__ import annotations
 
 from quorate.agents.ndb.client import SHUTTING_DOWN, STARTED, ManagementClient
-from quorate.lib.ocf.agent import Context
+from quorate.lib.ocf.agent import ActionContext
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.process import PidRecord, read_recorded_process
 
@@ -16,7 +16,7 @@ POLL_INTERVAL = 0.3
 
 
 def stop_gracefully(
-    context: Context, client: ManagementClient, own_id: int, record: PidRecord, deadline: Deadline
+    context: ActionContext, client: ManagementClient, own_id: int, record: PidRecord, deadline: Deadline
 ) -> None:
     """Request the stop of data node *own_id*, and wait until process *record* exits or *deadline* passes.
 

@@ -30,7 +30,8 @@ INITIAL_START_ONGOING = 1
 ACTIVE = 0
 DOWN = 1
 MAX_DATA_NODE_ID = 144
-# In a crash, the last global checkpoint may have reached only some of the nodes.
+# A node may be this many global checkpoints behind without counting as down. In a crash, the last checkpoint may have
+# reached only some of the nodes.
 GCI_TOLERANCE = 1
 
 
@@ -68,7 +69,8 @@ def decode(data: bytes) -> Sysfile | None:
             gci_offset += 1
         if bits & 7 in (ACTIVE, DOWN):
             last[node] = gci
-        # NDB changes the status only with the next local checkpoint, which can take hours on an idle cluster.
+        # Also count a node as down if its last checkpoint is old. NDB updates a node's status only with the next local
+        # checkpoint, which can take hours on an idle cluster.
         if bits & 7 == DOWN or (bits & 7 == ACTIVE and gci < words[NEWEST_GCI] - GCI_TOLERANCE):
             down.add(node)
     return Sysfile(last, frozenset(down))
@@ -97,7 +99,8 @@ def read(files: Files, directory: str, node: int) -> Sysfile:
     if not newest.last and damaged_path:
         raise ValueError(f"{damaged_path} cannot be read")
     if not has_sysfile and _has_tables(files, file_system):
-        # NDB would take this for an initial start, and erase the directory.
+        # Refuse tables without a system file. NDB would take the missing file for an initial start, and erase the
+        # directory.
         raise ValueError(f"{file_system} has tables but no DBDIH/P0.sysfile")
     return newest if _is_restorable(files, file_system) else Sysfile({})
 

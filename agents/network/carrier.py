@@ -1,6 +1,6 @@
 """The ``carrier`` agent. It marks the nodes on which the interface of a floating address has no carrier.
 
-``ocf:heartbeat:ethmonitor`` (resource-agents 4.12) does not serve here. It needs the name of the interface, fails
+``ocf:heartbeat:ethmonitor`` (resource-agents 4.12) is not suitable. It needs the name of the interface, fails
 without ``arping`` even if it checks only the link, and does not wait for the other nodes before it changes the CIB.
 """
 
@@ -70,14 +70,14 @@ class Carrier(Agent):
     )
     actions = (
         Action("start", 20),
-        # Nothing runs that could justify fencing the node.
+        # The agent runs no process, so a failed stop must not fence the node.
         Action("stop", 20, on_fail="ignore"),
         Action("monitor", 20, interval=MONITOR_INTERVAL, depth=0, watched_interval=MONITOR_INTERVAL),
         Action("reload-agent", 20),
         Action("validate-all", 10),
         Action("meta-data", 5),
     )
-    # No failure may ban an instance, because its node would then seem to have a carrier.
+    # Failures must never ban this resource from a node. Without its attribute, the node would seem to have a carrier.
     meta = (("migration-threshold", "0"),)
 
     @property
@@ -89,9 +89,9 @@ class Carrier(Agent):
 
     def start(self) -> None:
         self.host.files.make_dir(RUN_DIR, 0o700)
-        # An earlier instance may have left any of the attributes behind.
+        # Assume that every address's attribute is set, because an earlier instance may have left any of them behind.
         self._remember(set(self._interfaces()))
-        # Do not wait, because an address may be about to return to this node.
+        # Publish without dampening, because Pacemaker may be about to move a floating address back to this node.
         self._publish(self._without_carrier(), dampening=0)
 
     def stop(self) -> None:
@@ -126,7 +126,7 @@ class Carrier(Agent):
         if lost := without_carrier - marked:
             marked |= lost
             self._remember(marked)
-        # Each monitor repeats this, because a restart of Pacemaker in maintenance mode loses the attributes.
+        # Each monitor sets the attributes again, because a restart of Pacemaker in maintenance mode loses them.
         for address in sorted(without_carrier):
             self._update(address, "--update-both", "1", "--delay", str(dampening))
         for address in sorted(marked - without_carrier):

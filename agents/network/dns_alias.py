@@ -176,7 +176,7 @@ class DnsAlias(Agent):
         Action("meta-data", 5),
     )
     # Without critical=false, Pacemaker could move a service in order to keep its alias running.
-    # No failure may ban an instance, because its node would then stay unpublished although the service works.
+    # Failures must never ban this resource from a node, which would then stay out of DNS although its service works.
     meta = (("critical", "false"), ("migration-threshold", "0"), ("notify", "true"))
 
     @property
@@ -194,14 +194,15 @@ class DnsAlias(Agent):
         alias = Alias(self.params)
         key_file = self.params.text("key_file")
         advise_if_readable(self.context, key_file)
-        # The instance recovers by itself once these are corrected.
+        # A missing nsupdate or an unusable key does not prevent the start. The instance recovers by itself once the
+        # problem is corrected.
         tolerate_at_start(self.context, lambda: nsupdate.require_installed(self.host))
         tolerate_at_start(self.context, lambda: nsupdate.read_key(self.host, key_file))
         if self.context.node and self.context.node not in alias.owners.values():
             raise OcfError(ERR_ARGS, f"Parameter addresses has no address for this node, {self.context.node}")
 
     # OCF_DEGRADED is meant for monitors, and a failed start or stop would cause recovery. So these actions only log a
-    # problem. The next monitor meets it again, and reports it.
+    # problem. The next monitor finds the problem again, and reports it.
 
     def start(self) -> None:
         self.host.files.make_dir(RUN_DIR, 0o700)
@@ -219,7 +220,8 @@ class DnsAlias(Agent):
         def apply() -> None:
             alias = Alias(self.params)
             answering = self._answering(alias)
-            # Once this node has published its new addresses, the old ones look like somebody else's records.
+            # Keep treating this node's previous addresses as its own, so that their records are removed. Once the new
+            # addresses are published, the old records would look like somebody else's.
             for address in self._published().get(self.node(), ()):
                 alias.owners.setdefault(address, self.node())
             self._publish(answering)
@@ -235,7 +237,8 @@ class DnsAlias(Agent):
         """
 
         def withdraw() -> None:
-            # A member withdraws its own records. Trying again here could only delay the recovery of its service.
+            # Act only for nodes that have left the cluster. A node that is still a member removes its own records, and
+            # a second attempt here would only delay the recovery of its service.
             if not self.host.attributes.members().issuperset(nodes):
                 self._converge(Alias(self.params), None)
 
@@ -269,17 +272,20 @@ class DnsAlias(Agent):
     def monitor(self, depth: int) -> Rc:
         if not self.host.files.exists(self._marker):
             if self.context.probe:
-                # The peers can then remove a record that is left from before a reboot.
+                # Publish that this node has no usable address, so that the peers can remove its records from before a
+                # reboot.
                 self._best_effort(lambda: self._publish(set()))
             return NOT_RUNNING
         if self.context.probe:
-            # A restart of Pacemaker in maintenance mode loses the attribute.
+            # Publish the usable addresses again, because a restart of Pacemaker in maintenance mode loses the
+            # attribute.
             self._best_effort(lambda: self._publish(self._answering(Alias(self.params))))
             return SUCCESS
         alias = Alias(self.params)
         if depth and self.context.recurring:
-            # Leave the report to depth 0. Pacemaker 2.1.5 records both monitors' warnings in one history entry, so if
-            # the first result of both is OCF_DEGRADED, one stays pending, and `crm_resource --wait` never returns.
+            # Only log a problem, and let the depth-0 monitor report it. Pacemaker 2.1.5 records both monitors' warnings
+            # in one history entry, so if the first result of both is OCF_DEGRADED, one stays pending, and `crm_resource
+            # --wait` never returns.
             self._best_effort(lambda: self._check(alias, depth))
         else:
             self._check(alias, depth)
@@ -317,7 +323,7 @@ class DnsAlias(Agent):
     def _repair(self, alias: Alias, answering: set[str]) -> None:
         self._publish(answering)
         records = self._converge(alias, answering)
-        # Report a bad key now, not when a node has failed.
+        # Send an empty update to test the TSIG key, so that a bad key is reported before a node fails.
         self._send(alias, Update(add=[], remove=[], expected=[]))
         self._remember(_observation(alias, records, answering))
 
@@ -331,9 +337,11 @@ class DnsAlias(Agent):
 
         If *answering* is None, this node's own records stay as they are.
         """
-        # An update is rejected only if another one has succeeded, and a node rarely sends more than one.
+        # This many attempts are enough: an update is rejected only if another node's update has succeeded, and a node
+        # rarely sends more than one.
         for _ in range(len(alias.owners) + 2):
-            # A peer publishes its attribute before it adds a record, so read them in the opposite order.
+            # Read the DNS records before the peers' attributes, because a peer publishes its attribute before it adds a
+            # record.
             records = self._query(alias)
             update = self._decide(alias, records, answering)
             if not update:
@@ -346,7 +354,7 @@ class DnsAlias(Agent):
         raise OcfError(DEGRADED, f"Updates have no effect: cannot {change}; check for DNS views and other writers")
 
     def _decide(self, alias: Alias, records: dict[str, int], answering: set[str] | None) -> Update:
-        """Return the update that is due. Raises OcfError(DEGRADED) if one may be due, but this node may not decide."""
+        """Return the update that is due. Raises OcfError(DEGRADED) if one may be due, but this node must not decide."""
         local = self._local(alias)
         peers = {address: alias.owners[address] for address in records.keys() & alias.owners.keys() - local}
 
@@ -354,7 +362,8 @@ class DnsAlias(Agent):
             ours = unusable if answering is None else unusable | local
             return decide(records, ours=ours, local=local, usable=answering or set(), ttl=alias.ttl)
 
-        # A stop leaves the peers alone. It also runs on a node that is rejoining, whose CIB may still be outdated.
+        # A stop never removes the peers' records. A stop also runs on a node that is rejoining, whose CIB may still be
+        # outdated.
         unconfirmed: dict[str, str] = {}
         if peers and self.context.action != "stop":
             published = self._usable_on_peers()
@@ -375,7 +384,8 @@ class DnsAlias(Agent):
         members = attributes.members()
         self._require_quorum(alias)
         published = self._usable_on_peers()
-        # Otherwise the members of a minority could be combined with the quorum that it has regained since.
+        # Check that the membership is unchanged. Otherwise the member list of a minority partition could be combined
+        # with a quorum that was regained later.
         if attributes.members() != members:
             raise OcfError(DEGRADED, f"The membership is changing: will not update {alias.name}")
         refusing = {
@@ -384,7 +394,8 @@ class DnsAlias(Agent):
             if port and peer in members - published.keys() and refuses(self.host, (address, port), self._timeout())
         }
         unusable = unusable_on_peers(owners, members=members, published=published, refusing=refusing)
-        # Pacemaker may be stopped on a node in maintenance while its services keep running.
+        # Keep the records of a peer in maintenance, because its services may keep running while Pacemaker is stopped
+        # there.
         peers = {owners[address] for address in unusable}
         exempt = {peer for peer in peers if attributes.unmanaged_reason(self.context.instance, peer)}
         return {address for address in unusable if owners[address] not in exempt}
@@ -399,15 +410,13 @@ class DnsAlias(Agent):
         name = ECHO_ATTRIBUTE.name(self.context.instance)
         deadline = Deadline(clock, self._timeout())
         sent = int(clock.monotonic() * 1000)
-        while True:
+        for _ in deadline.polls(ECHO_INTERVAL):
             self.host.attributes.set(name, str(sent))
             echo = self.host.attributes.all(name).get(self.node(), "")
             # An action that the sentinel runs at the same time may overwrite the value with a later or earlier one.
             if echo.isdecimal() and sent <= int(echo) <= clock.monotonic() * 1000:
                 return
-            if deadline.passed():
-                raise OcfError(DEGRADED, f"Corosync delivers no messages: will not update {alias.name}")
-            clock.sleep(ECHO_INTERVAL)
+        raise OcfError(DEGRADED, f"Corosync delivers no messages: will not update {alias.name}")
 
     def _require_quorum(self, alias: Alias) -> None:
         if not self.host.attributes.quorate():
@@ -418,7 +427,10 @@ class DnsAlias(Agent):
         return {node: set(value.split(",")) - {NO_ADDRESSES} for node, value in values.items()}
 
     def _usable_on_peers(self) -> dict[str, set[str]]:
-        """Return what the nodes have published, but nothing for a withdrawn one, which may be unable to say so."""
+        """Return each node's published addresses.
+
+        A withdrawn node gets none, because it may be unable to update them.
+        """
         return self._published() | {node: set() for node in self._withdrawn_nodes()}
 
     def _withdrawn_nodes(self) -> list[str]:

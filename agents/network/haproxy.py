@@ -134,8 +134,8 @@ class Haproxy(Filtered):
         return paths[0]
 
     def monitor(self, depth: int) -> Rc:
-        rc = super().monitor(depth)
-        # A withdrawal must end even if the sentinel that made it was killed.
+        rc = self.monitor_filter_and_service(depth)
+        # Restore the server weights that a sentinel has set to 0, in case that sentinel was killed.
         if rc == SUCCESS and self.context.recurring and sentinel_client.ask(self.host, "ping", RUN_DIR) != "pong":
             try:
                 self.steer_traffic(frozenset(), self.check_deadline())
@@ -143,7 +143,7 @@ class Haproxy(Filtered):
                 raise OcfError(DEGRADED, f"Cannot restore the servers' weights: {error.detail}") from None
         return rc
 
-    def servers(self, deadline: Deadline) -> list[haproxy.Server]:
+    def servers(self, deadline: Deadline) -> list[haproxy.BackendServer]:
         """Return HAProxy's view of the servers of all backends. Raises HealthCheckError."""
         return haproxy.read_servers(self.host, self.params.text("socket"), deadline)
 
@@ -172,8 +172,11 @@ class Haproxy(Filtered):
         databases = [server for server in servers if server.is_writer is not None and server.service in SERVICE_CLASSES]
         return self._prefer_writer(databases, writers, deadline) if databases else None
 
-    def _own_services(self, servers: list[haproxy.Server], deadline: Deadline) -> frozenset[str]:
-        """Return the services whose weights a monitor restores. The CIB is read only if that makes a difference."""
+    def _own_services(self, servers: list[haproxy.BackendServer], deadline: Deadline) -> frozenset[str]:
+        """Return the services whose server weights a monitor restores.
+
+        The CIB is read only if a server with a weight of 0 belongs to no built-in service.
+        """
         if all(server.weight or server.service in SERVICE_CLASSES for server in servers):
             return frozenset(SERVICE_CLASSES)
         from xml.etree import ElementTree
@@ -185,10 +188,12 @@ class Haproxy(Filtered):
         try:
             return steered_services(ElementTree.fromstring(result.out))
         except ElementTree.ParseError:
-            # The next monitor asks again.
+            # The CIB could not be read, so handle only the built-in services. The next monitor reads the CIB again.
             return frozenset(SERVICE_CLASSES)
 
-    def _prefer_writer(self, servers: list[haproxy.Server], peers: list[str | None] | None, deadline: Deadline) -> str:
+    def _prefer_writer(
+        self, servers: list[haproxy.BackendServer], peers: list[str | None] | None, deadline: Deadline
+    ) -> str:
         from quorate.agents.network import writer
         from quorate.lib.untrusted import is_plain_name
 
@@ -197,7 +202,7 @@ class Haproxy(Filtered):
         usable = list(filter(is_plain_name, writer.usable_nodes(servers)))
         chosen = writer.choose(usable, min(marked, default=""), peers)
         if marked != {chosen} - {""} and self.may_change("prefer another database server"):
-            # The new mark comes first, so that no client goes to a third server in between.
+            # Mark the new server before unmarking the old one, so that no client goes to a third server in between.
             for name in filter(None, (chosen, *sorted(marked - {chosen}))):
                 self._send(f"set server {service}{haproxy.WRITER}/{name} weight {int(name == chosen)}", deadline)
             try:

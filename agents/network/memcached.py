@@ -8,7 +8,7 @@ from __future__ import annotations
 from quorate.agents.common.filtered import PACKET_FILTER_SOURCES, Filtered, packet_filter_parameter
 from quorate.agents.common.parameters import check_timeout_parameter, port_parameter, supervision_parameters
 from quorate.lib.ocf.declare import Action, Command, Parameter
-from quorate.lib.probes.tcp import Connection, HealthCheckError
+from quorate.lib.probes.tcp import HealthCheckError, ProbeConnection
 from quorate.lib.rc import DEGRADED, OcfError
 from quorate.lib.system.addresses import ANY_IPV4, connectable
 from quorate.lib.system.process import user_ids
@@ -90,7 +90,8 @@ class Memcached(Filtered):
         return Command([self.params.text("binary"), self.params.text("config")])
 
     def listens_on(self) -> tuple[str, int]:
-        # Each distribution keeps the option --listen in another file and syntax, so the kernel is asked instead.
+        # Get the listening address from the kernel, because each distribution keeps memcached's option --listen in a
+        # different file and syntax.
         port = self.params.number("port")
         pid = self.processes.pid()
         owners = user_ids(self.host, pid) if pid else ()
@@ -98,7 +99,7 @@ class Memcached(Filtered):
         return connectable(min(bound, default=ANY_IPV4)), port
 
     def check_health(self, deadline: Deadline) -> None:
-        with Connection(self.host, self.listens_on(), deadline) as connection:
+        with ProbeConnection(self.host, self.listens_on(), deadline) as connection:
             # See https://github.com/memcached/memcached/blob/master/doc/protocol.txt.
             connection.send(b"version\r\n")
             reply = connection.receive(256)
@@ -106,5 +107,7 @@ class Memcached(Filtered):
                 raise HealthCheckError(f"{connection.label} answered {reply[:60].decode('ascii', 'replace').strip()!r}")
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
-        # A restart would empty the cache, and change neither the options nor the number of clients.
-        return super().diagnose(error) if error.refused or error.timed_out else OcfError(DEGRADED, error.detail)
+        if error.refused or error.timed_out:
+            return self.default_diagnosis(error)
+        # The server has answered with an error. A restart would empty the cache, and the error would return.
+        return OcfError(DEGRADED, error.detail)

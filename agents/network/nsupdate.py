@@ -23,7 +23,7 @@ _KEY_FIELDS = (
     r'\balgorithm\s+"?((?i:hmac-(?:md5|sha1|sha224|sha256|sha384|sha512)))"?\s*;',
     r'\bsecret\s+"([A-Za-z0-9+/]+={0,2})"\s*;',
 )
-# By response code or TSIG error, in the order in which they are looked for.
+# The explanation of each DNS response code or TSIG error, in the order in which nsupdate's output is searched for them.
 _REMEDIES = {
     "BADSIG": "it has a different key under this name",
     "BADKEY": "it does not know the key's name or algorithm",
@@ -34,7 +34,7 @@ _REMEDIES = {
 
 
 @dataclass(frozen=True)
-class Key:
+class TsigKey:
     """A TSIG key. *secret* is in base64."""
 
     name: str
@@ -42,16 +42,16 @@ class Key:
     secret: str = field(repr=False)
 
 
-def parse_key(content: bytes) -> Key:
+def parse_key(content: bytes) -> TsigKey:
     """Parse the output of ``tsig-keygen``. Raises ValueError, which never quotes *content*, unlike BIND's tools."""
     text = re.sub(r"(?m)(?:^|(?<=\s))(?:#|//).*", "", content.decode("ascii", "replace"))
     names, algorithms, secrets = (re.findall(pattern, text) for pattern in _KEY_FIELDS)
     if any(len(found) != 1 for found in (names, algorithms, secrets)) or len(secrets[0]) % 4:
         raise ValueError("must contain one key statement, as written by tsig-keygen")
-    return Key(name=names[0], algorithm=algorithms[0], secret=secrets[0])
+    return TsigKey(name=names[0], algorithm=algorithms[0], secret=secrets[0])
 
 
-def read_key(host: Host, path: str) -> Key:
+def read_key(host: Host, path: str) -> TsigKey:
     """Read the key file. Raises OcfError: ERR_PERM if others can change it, ERR_ARGS if it is unusable."""
     content = read_private(host, path, "key_file")
     try:
@@ -67,7 +67,7 @@ def require_installed(host: Host) -> None:
 
 
 def send(
-    host: Host, update: Update, *, server: tuple[str, int], zone: str, name: str, ttl: int, key: Key, timeout: float
+    host: Host, update: Update, *, server: tuple[str, int], zone: str, name: str, ttl: int, key: TsigKey, timeout: float
 ) -> None:
     """Send *update* for *name* over TCP, and wait up to *timeout* seconds. An empty update only tests the key.
 

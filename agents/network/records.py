@@ -9,9 +9,10 @@ The nodes decide independently, on observations that may be out of date. These i
 3. A node adds only its own usable addresses, so a late peer cannot undo a withdrawal.
 4. Once every running node has applied a current decision, each RRset holds the usable addresses and the foreign
    records. If that would be nothing, it keeps one record, because resolvers would cache the negative answer.
-5. A peer's record is removed only on evidence (:func:`unusable_on_peers`). A missing attribute is none: a node that has
-   just rejoined has quorum before it has its peers' attributes. Nor is a timeout, which a lossy link causes too.
-6. A node adds a record, or removes a peer's, only on a view that was the majority's after it had read the records.
+5. A peer's record is removed only on evidence (:func:`unusable_on_peers`). A missing attribute is not evidence: a node
+   that has just rejoined has quorum before it has its peers' attributes. A timeout is not evidence either, because a
+   lossy link also causes timeouts.
+6. A node adds a record, or removes a peer's, only if it has confirmed its quorum after reading the records.
    The agent ensures this. A node that is cut off or was frozen still believes for some seconds that it has quorum.
 
 An update can still be delayed after its decision. If it then does harm, the next monitors correct that. Whether an
@@ -83,7 +84,7 @@ def decide(records: Mapping[str, int], *, ours: Set[str], local: Set[str], usabl
         present = sorted(address for address in records if is_ipv6(address) == ipv6)
         stale = [address for address in present if address in ours and address not in usable]
         if stale and stale == present and not any(is_ipv6(address) == ipv6 for address in add):
-            # Prefer our own: this host is alive, so clients get a refusal instead of a timeout.
+            # Prefer to keep this node's record: this host is alive, so clients get a refusal instead of a timeout.
             stale.remove(next((address for address in stale if address in local), stale[0]))
         if stale:
             remove += stale

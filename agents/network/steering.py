@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
     from xml.etree.ElementTree import Element
 
-    from quorate.lib.probes.haproxy import Server
+    from quorate.lib.probes.haproxy import BackendServer
 
 
 def steered_services(cib: Element) -> frozenset[str]:
@@ -30,13 +30,13 @@ def steered_services(cib: Element) -> frozenset[str]:
 
 
 def commands(
-    servers: Iterable[Server], withdrawn: Collection[tuple[str, str]], services: Collection[str]
+    servers: Iterable[BackendServer], withdrawn: Collection[tuple[str, str]], services: Collection[str]
 ) -> Iterable[str]:
     """Yield the commands that make HAProxy avoid exactly the *withdrawn* (service, node) pairs.
 
-    Invariants: only the backends of *services* are changed, and none loses the last server that HAProxy can reach.
+    Invariants: only the backends of *services* are changed, and no backend loses its last reachable server.
     """
-    backends: dict[str, list[Server]] = {}
+    backends: dict[str, list[BackendServer]] = {}
     for server in servers:
         if server.service in services:
             backends.setdefault(server.backend, []).append(server)
@@ -44,11 +44,12 @@ def commands(
         avoided = [member for member in members if (member.service, member.name) in withdrawn]
         if not any(member.is_up and member not in avoided for member in members):
             avoided = []
-        # Restore first, so that the backend has a server after every command.
+        # Restore weights before setting any weight to 0, so that the backend has a usable server after every command.
         for server in sorted(members, key=avoided.__contains__):
             if (server in avoided) == bool(server.weight):
                 yield f"set server {backend}/{server.name} weight {'0' if server in avoided else '100%'}"
-        # A connection pool would stay for ever. An HTTP request may still succeed, and a POST cannot be repeated.
+        # Close TCP sessions, because a connection pool would keep them for ever. Leave HTTP requests alone: they may
+        # still succeed, and a POST cannot be repeated.
         for server in avoided:
             if server.sessions and not server.is_http:
                 yield f"shutdown sessions server {backend}/{server.name}"

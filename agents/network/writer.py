@@ -8,7 +8,7 @@ configuration, which is also what these rules choose next.
 
 Invariants:
     1. A proxy chooses only a server that it can use.
-    2. A usable server that most proxies have chosen stays the writer, whichever server or proxy returns.
+    2. A usable server that most proxies have chosen stays the writer when another server or proxy returns.
     3. Proxies that can use the same servers agree as soon as they know each other's choices.
 """
 
@@ -21,13 +21,13 @@ from quorate.lib.probes.haproxy import MAJORITY, WRITER
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
-    from quorate.lib.probes.haproxy import Server
+    from quorate.lib.probes.haproxy import BackendServer
 
 BACKEND_ID = 1000
-"""The id of the backend that has the marks. HAProxy warns if that in its state file differs."""
+"""The id of the backend that marks the preferred server. HAProxy warns if its state file has another id."""
 
 
-def usable_nodes(servers: Sequence[Server]) -> list[str]:
+def usable_nodes(servers: Sequence[BackendServer]) -> list[str]:
     """Return the nodes to which HAProxy could send a client of the database with these *servers*, in its order."""
     usable = [server for server in servers if server.is_up and server.weight]
     in_majority = [server for server in usable if server.backend.endswith(MAJORITY)]
@@ -44,7 +44,7 @@ def choose(usable: Sequence[str], own: str, peers: Collection[str | None] | None
             choice. Without a sentinel, the argument itself is None.
     """
     if peers is None:
-        # The other proxies would not learn of a new choice.
+        # Without a sentinel, choose no new server, because the other proxies would not learn of the choice.
         return own if own in usable else ""
     if None in peers:
         return ""

@@ -15,9 +15,9 @@ class CinderVolume(RpcService):
     name = "cinder-volume"
     project = "cinder"
     topic = "cinder-volume"
-    # A scheduler that starts later asks for the back ends' capacity only once.
+    # Start after cinder-scheduler, because a scheduler that starts later asks for the back ends' capacity only once.
     starts_after = ("cinder-scheduler",)
-    # Most drivers lock only within one host.
+    # Run only one instance, because most volume drivers take locks only within one host.
     meta = (("clone-max", "1"),)
     packages = ("cinder-volume",)
     shortdesc = "Manages OpenStack's cinder-volume, active/passive"
@@ -30,8 +30,7 @@ class CinderVolume(RpcService):
         # Each back end has its own worker process. See _launch_service() in cinder/cmd/volume.py.
         return [f"{self.topic}.{host or self.rpc_host(options)}@{name}" for name, host in _backends(options).items()]
 
-    def validate(self) -> None:
-        super().validate()
+    def validate_service(self) -> None:
         tolerate_at_start(self.context, self._require_movable_backends)
 
     def _require_movable_backends(self) -> None:

@@ -1,7 +1,7 @@
-"""Send a request that makes an API use its back ends as a client's would. That is its readiness check.
+"""The readiness check of an API: an authenticated request, which makes the API use its back ends.
 
-It goes through the running process, so it finds settings that differ from the files. Its token is valid, so that
-Keystone logs no error.
+The running process handles the request, so the check tests the loaded settings and not the files. The token is valid,
+so that Keystone logs no error.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ def accepts_token(
 
     Raises:
         HealthCheckError: The connection was refused, or timed out.
-        OcfError: DEGRADED if the application fails, and Unverified if its response shows nothing.
+        OcfError: DEGRADED if the application fails, and Unverified if the response is inconclusive.
     """
     if endpoint.tls and tls is None:
         tls = client_context()
@@ -49,16 +49,17 @@ def accepts_token(
             deadline,
             authority=endpoint.authority,
             tls=tls,
-            # This avoids a redirect to the load balancer.
+            # Send X-Forwarded-Proto: https, so that the API does not redirect the request to the load balancer.
             forwarded_https=True,
-            # Only Keystone reads the second header.
+            # Only Keystone reads X-Subject-Token, which names the token to validate.
             headers=f"X-Auth-Token: {token}\r\nX-Subject-Token: {token}\r\n",
             expect=b"}",
         )
     except HealthCheckError as error:
         if error.refused or error.timed_out:
             raise
-        # uWSGI closes the connection after an unhandled exception.
+        # A closed connection is a failure of the application, because uWSGI closes the connection after an unhandled
+        # exception.
         raise OcfError(DEGRADED, f"An authenticated request fails: {error.detail}") from None
     status = response.status
     if status >= 500:

@@ -6,11 +6,12 @@
 from __future__ import annotations
 
 from quorate.agents.openstack.http_service import HttpService
-from quorate.lib.probes.tcp import Connection, HealthCheckError
+from quorate.lib.probes.tcp import HealthCheckError, ProbeConnection
 from quorate.lib.rc import DEGRADED, OcfError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from quorate.agents.openstack.server import ApplicationServer
     from quorate.lib.system.deadline import Deadline
 
 
@@ -45,20 +46,21 @@ class Dashboard(HttpService):
         from quorate.agents.openstack import horizon_settings
         from quorate.lib.ocf.readiness import Unverified
 
-        super().check_readiness(deadline)
+        self._require_expected_answer(deadline)
         if self._keystone is None:
             try:
                 self._keystone = horizon_settings.keystone_address(self.host.files)
             except ValueError as error:
                 raise Unverified(f"Keystone is not checked: {error}") from None
         try:
-            Connection(self.host, self._keystone, deadline).close()
+            ProbeConnection(self.host, self._keystone, deadline).close()
         except HealthCheckError as error:
-            # A reload of Apache may correct the setting.
+            # Read OPENSTACK_KEYSTONE_URL again at the next check, because the operator may correct it and reload
+            # Apache.
             self._keystone = None
             raise OcfError(DEGRADED, f"Cannot connect to OPENSTACK_KEYSTONE_URL: {error.detail}") from None
 
-    def choose_host(self, server_names: list[str]) -> str:
-        from quorate.agents.openstack import horizon_settings
+    def server_class(self) -> type[ApplicationServer]:
+        from quorate.agents.openstack.apache.horizon import HorizonApache
 
-        return horizon_settings.choose_host(horizon_settings.allowed_hosts(self.host.files), server_names)
+        return HorizonApache

@@ -25,7 +25,7 @@ class InvalidUrlError(ValueError):
 
 
 @dataclass(frozen=True)
-class Connection:
+class DatabaseUrl:
     """One ``[section] connection = mysql+pymysql://user:password@host:port/name`` of a service's configuration.
 
     *ca_file* is the URL's ``ssl_ca``, or empty without TLS.
@@ -45,7 +45,7 @@ class Connection:
         return f"the database {self.database} at {with_port(self.host, self.port)} ([{self.section}])"
 
 
-def parse_url(section: str, url: str) -> Connection | None:
+def parse_url(section: str, url: str) -> DatabaseUrl | None:
     """Parse a MySQL URL as SQLAlchemy does. Return None for another database type or a malformed URL.
 
     urllib is unsuitable: it ends the host at a '/' or '#' in the password, and its errors quote the input.
@@ -63,7 +63,9 @@ def parse_url(section: str, url: str) -> Connection | None:
     user, _, password = login.partition(":")
     if "@" in password:
         if "=" in password.partition("@")[2].partition("?")[2]:
-            return None  # Possibly a valid URL with '@' in its query. Neither reading is safe to quote.
+            # The '@' may be in the query of a valid URL, instead of in the password. Skip the URL either way, because
+            # quoting it could reveal the password.
+            return None
         raise InvalidUrlError(f"the password in [{section}] connection contains an unescaped '@'; write it as %40")
     location, _, database = location.partition("/")
     host, port = split_port(location)
@@ -72,7 +74,7 @@ def parse_url(section: str, url: str) -> Connection | None:
         return None
     database, _, query = database.partition("?")
     ca_file = dict(parse_qsl(query)).get("ssl_ca", "")
-    return Connection(
+    return DatabaseUrl(
         section=section,
         user=unquote(user),
         password=unquote(password),
@@ -83,10 +85,10 @@ def parse_url(section: str, url: str) -> Connection | None:
     )
 
 
-def connections(text: str, sections: tuple[str, ...]) -> list[Connection]:
+def connections(text: str, sections: tuple[str, ...]) -> list[DatabaseUrl]:
     """Return the MySQL connections in *sections* of *text*, the content of an oslo.config file."""
     options = oslo_config.expand(oslo_config.parse(text))
-    # oslo.db still accepts this old name, and Barbican 15 knows no other.
+    # Accept the old option name too. oslo.db still accepts it, and Barbican 15 knows no other.
     options.setdefault(("database", "connection"), options.get(("DEFAULT", "sql_connection"), ""))
     parsed = [parse_url(section, options.get((section, "connection"), "")) for section in sections]
     return [connection for connection in parsed if connection]
@@ -144,7 +146,7 @@ def _resolve(host: Host, name: str, timeout: float) -> str:
     """Resolve *name*, preferring IPv4. Return "" on failure or timeout."""
     if address := numeric(name):
         return address
-    # socket.getaddrinfo() has no timeout.
+    # Resolve the name with the program getent, because socket.getaddrinfo() has no timeout.
     addresses = [
         line.split()[0] for line in host.run(["getent", "ahosts", name], timeout=timeout).out.splitlines() if line
     ]
@@ -166,7 +168,7 @@ def _handshake_problem(host: Host, address: tuple[str, int], timeout: float) -> 
         sock.close()
 
 
-def _run_test_query(host: Host, connection: Connection, address: str, timeout: float) -> tuple[int | None, str]:
+def _run_test_query(host: Host, connection: DatabaseUrl, address: str, timeout: float) -> tuple[int | None, str]:
     """Log in and query within *timeout* seconds. Return the server's error code or None, and the failure or ""."""
     try:
         # A failing depth-0 monitor usually needs only the handshake.
@@ -176,7 +178,7 @@ def _run_test_query(host: Host, connection: Connection, address: str, timeout: f
     context = None
     if connection.ca_file:
         try:
-            # The name is not verified, because this connection goes to the address that it was resolved to.
+            # The certificate's host name is not verified, because this connection uses the resolved IP address.
             context = tls.client_context(host.files.read(connection.ca_file))
         except (OSError, ValueError):
             return None, "cannot be checked: its ssl_ca is not a readable PEM certificate file"
@@ -199,6 +201,6 @@ def _run_test_query(host: Host, connection: Connection, address: str, timeout: f
     except OcfError as error:
         return None, f"cannot be checked: {error.reason}"
     except UnicodeError as error:
-        # Its text would quote a part of the password.
+        # Report only the exception's type, because its text would quote a part of the password.
         return None, f"cannot be checked: {type(error).__name__}"
     return None, ""

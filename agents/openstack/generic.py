@@ -15,10 +15,10 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Self
 
-# These stand for the required parameters in the metadata. In a probe or a stop that lacks them, they match nothing.
+# Placeholders for the required parameters. If a probe or a stop lacks a parameter, its placeholder matches no service.
 ANY_PROJECT = "PROJECT"
 ANY_UNIT = "UNIT"
-# Pacemaker treats an empty parameter as unset.
+# The value that means "no database". An empty value cannot be used, because Pacemaker treats it as unset.
 NO_DATABASE = "none"
 
 
@@ -46,7 +46,8 @@ class GenericService(StatelessService):
     def __init_subclass__(cls) -> None:
         super().__init_subclass__()
         inherited = {parameter.name: parameter for parameter in cls.parameters}
-        own = {parameter.name: parameter for parameter in cls.fact_parameters(inherited)}
+        declared = (*cls._common_parameters(inherited), *cls.fact_parameters(inherited))
+        own = {parameter.name: parameter for parameter in declared}
         cls.parameters = (*own.values(), *(inherited[name] for name in inherited if name not in own))
         if cls.__dict__.get("generic_type"):
             cls.parameters = tuple(map(_without_derived_default, cls.parameters))
@@ -58,11 +59,21 @@ class GenericService(StatelessService):
 
     @classmethod
     def for_resource(cls, instance: str, given: dict[str, str]) -> type[Self]:
-        return cls.declare(instance, **cls.facts_from(Params(cls.parameters, given, lenient=True)))
+        params = Params(cls.parameters, given, lenient=True)
+        return cls.declare(instance, **cls._common_facts(params), **cls.facts_from(params))
 
     @classmethod
     def fact_parameters(cls, inherited: dict[str, Parameter]) -> tuple[Parameter, ...]:
         """Return the parameters that a built-in service lacks, and those that replace one of its *inherited* ones."""
+        raise NotImplementedError
+
+    @classmethod
+    def facts_from(cls, params: Params) -> dict[str, object]:
+        """Return the class attributes that *params* describe. This reverses :meth:`resource_parameters`."""
+        raise NotImplementedError
+
+    @classmethod
+    def _common_parameters(cls, inherited: dict[str, Parameter]) -> tuple[Parameter, ...]:
         return (
             Parameter(
                 "project",
@@ -87,8 +98,7 @@ class GenericService(StatelessService):
         )
 
     @classmethod
-    def facts_from(cls, params: Params) -> dict[str, object]:
-        """Return the class attributes that *params* describe. This reverses :meth:`resource_parameters`."""
+    def _common_facts(cls, params: Params) -> dict[str, object]:
         sections = params.text("database_sections").lower().split()
         return {
             "project": params.text("project") or ANY_PROJECT,
@@ -97,7 +107,8 @@ class GenericService(StatelessService):
         }
 
     @classmethod
-    def resource_parameters(cls) -> dict[str, str]:
+    def common_resource_parameters(cls) -> dict[str, str]:
+        """Return the part of :meth:`resource_parameters` that both generic agents have."""
         given = {"project": cls.project, "unit": f"{cls.default_unit}.service"}
         if cls.config_name:
             given["config"] = f"/etc/{cls.project}/{cls.config_name}"
@@ -105,14 +116,17 @@ class GenericService(StatelessService):
             given["database_sections"] = " ".join(cls.database_sections) or NO_DATABASE
         return given
 
-    def validate(self) -> None:
+    def validate_declaration(self) -> None:
+        self.require_unprivileged_user()
+
+    def require_unprivileged_user(self) -> None:
+        """Raise OcfError unless the parameter ``user`` names an account other than root."""
         user = self.params.text("user")
         uid = self.host.user_id(user)
         if uid is None:
             raise OcfError(ERR_INSTALLED, f"There is no user {user}: install the service, or set parameter user")
         if uid == 0:
             raise OcfError(ERR_ARGS, f"User {user} has the id of root: give the service an account of its own")
-        super().validate()
 
 
 def _without_derived_default(parameter: Parameter) -> Parameter:

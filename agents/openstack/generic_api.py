@@ -9,7 +9,7 @@ from quorate.lib.ocf.declare import Parameter
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import ERR_ARGS, OcfError
 
-# Only these may start as root. They switch to the account in the site's WSGIDaemonProcess.
+# Only these programs may be started as root. Apache switches to the account in the site's WSGIDaemonProcess.
 APACHE_PROGRAMS = ("/usr/sbin/apache2", "/usr/sbin/httpd")
 
 
@@ -41,7 +41,6 @@ class OpenstackApi(GenericService, ApiService):
     @classmethod
     def fact_parameters(cls, inherited: dict[str, Parameter]) -> tuple[Parameter, ...]:
         return (
-            *super().fact_parameters(inherited),
             inherited["port"].replace(
                 required=True,
                 longdesc="The TCP port of the service. The agent passes this value to uWSGI. Configure other servers "
@@ -76,19 +75,19 @@ class OpenstackApi(GenericService, ApiService):
     @classmethod
     def facts_from(cls, params: Params) -> dict[str, object]:
         return {
-            **super().facts_from(params),
             "default_binary": params.text("binary"),
             "port": params.number("port"),
             "health_path": params.text("health_path"),
             "protected_path": params.text("protected_path").lstrip("/"),
             "wsgi_scripts": tuple(params.text("wsgi_scripts").split()),
-            # A standalone server is possible. Its port is given, and its socket shows its address.
+            # Allow a standalone server, without naming its configuration options. The port comes from the parameter,
+            # and the address from the server's listening socket.
             "listen_options": ("", ""),
         }
 
     @classmethod
     def resource_parameters(cls) -> dict[str, str]:
-        given = {**super().resource_parameters(), "port": str(cls.port)}
+        given = {**cls.common_resource_parameters(), "port": str(cls.port)}
         if cls.default_binary != ApiService.default_binary:
             given["binary"] = cls.default_binary
         if cls.health_path != "/":
@@ -99,14 +98,14 @@ class OpenstackApi(GenericService, ApiService):
             given["wsgi_scripts"] = " ".join(cls.wsgi_scripts)
         return given
 
-    def validate(self) -> None:
+    def validate_declaration(self) -> None:
         given = self.params.given
         if self._under_apache():
             if "binary" in given and given["binary"] not in APACHE_PROGRAMS:
                 raise OcfError(ERR_ARGS, f"Parameter binary would run as root: use {' or '.join(APACHE_PROGRAMS)}")
             if not self.wsgi_scripts and "probe_path" not in given:
                 raise OcfError(ERR_ARGS, "The application cannot be found in Apache: set parameter wsgi_scripts")
-        super().validate()
+        self.require_unprivileged_user()
 
     def protected_base(self) -> Endpoint:
         checked = self.health.endpoint()

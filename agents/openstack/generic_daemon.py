@@ -15,7 +15,7 @@ class OpenstackDaemon(GenericService, RpcService):
     generic_type = name
     project = ANY_PROJECT
     default_unit = ANY_UNIT
-    # Many daemons have no worker, and cotyledon renames its own.
+    # Do not require a worker process. Many daemons have none, and the library cotyledon gives its workers other names.
     needs_worker = False
     starts_after = ("keystone",)
     shortdesc = "Manages any OpenStack daemon that has no agent of its own"
@@ -28,7 +28,6 @@ class OpenstackDaemon(GenericService, RpcService):
     @classmethod
     def fact_parameters(cls, inherited: dict[str, Parameter]) -> tuple[Parameter, ...]:
         return (
-            *super().fact_parameters(inherited),
             Parameter(
                 "topic",
                 reloadable=True,
@@ -54,7 +53,6 @@ class OpenstackDaemon(GenericService, RpcService):
     @classmethod
     def facts_from(cls, params: Params) -> dict[str, object]:
         return {
-            **super().facts_from(params),
             "topic": params.text("topic"),
             "uses_broker_when_idle": params.flag("uses_broker_when_idle"),
             "uses_broker": bool(params.text("topic")) or params.flag("uses_broker_when_idle"),
@@ -62,7 +60,7 @@ class OpenstackDaemon(GenericService, RpcService):
 
     @classmethod
     def resource_parameters(cls) -> dict[str, str]:
-        given = super().resource_parameters()
+        given = cls.common_resource_parameters()
         if cls.default_binary != f"/usr/bin/{cls.default_unit}":
             given["binary"] = cls.default_binary
         if cls.default_options:
@@ -80,6 +78,6 @@ class OpenstackDaemon(GenericService, RpcService):
         suspended = suspended_worker(self.processes.members())
         if suspended or not self.uses_broker:
             return suspended
-        problem = super()._problem(deadline)
+        problem = self._check_workers_and_broker(deadline)
         parameter = "topic" if self.topic else "uses_broker_when_idle"
         return f"{problem} (if the daemon works, correct parameter {parameter})" if problem else ""

@@ -21,8 +21,6 @@ class GlanceApi(ApiService):
     migrations = ("glance-manage db_sync",)
     catalog_type = "image"
     workers_option = ("DEFAULT", "workers")
-    # Glance removed it in Ussuri.
-    lacks_tls = True
     shortdesc = "Manages OpenStack's image API (glance-api)"
     longdesc = (
         "Runs glance-api on every node: standalone, under uWSGI or under Apache. The monitor requests the list of API "

@@ -131,7 +131,7 @@ class HealthCheck:
         given = {name: value for name, value in self._params.given.items() if name not in malformed}
         port = int(given.get("port", configured.port))
         bound = bound_addresses(self._host, self._processes.pid(), port)
-        # A virtual host may be tied to one address of a wildcard socket.
+        # Prefer the configured address, because a virtual host may be tied to one address of a wildcard socket.
         reachable = configured.bind and any(covers(address, configured.bind) for address in bound)
         bind = given.get("bind", configured.bind if reachable or not bound else bound[0])
         tls = self.requires_tls() or (configured.tls and given.get("tls") != "false")
@@ -156,7 +156,7 @@ class HealthCheck:
             HealthCheckError: It has failed for another reason.
         """
         endpoint = self.endpoint()
-        # A server may never answer in the wrong protocol, so an unproven choice must leave time for the other one.
+        # A server may never answer in the wrong protocol, so leave time to try the other protocol.
         may_be_wrong_protocol = (
             not self._endpoint_saved and self._fixes_protocol() and endpoint.tls != self._configured(False).tls
         )
@@ -167,7 +167,8 @@ class HealthCheck:
         except HealthCheckError as error:
             if not error.refused and (names := self._wrong_parameters(error, deadline)):
                 problem = f"Parameter {' and '.join(names)} does not fit the service, which works without it"
-                # Clients that expect TLS fail too, so this is more than a fault of the check.
+                # If the operator asked for TLS and the service has none, clients fail too. So report a fault of the
+                # service, not just a wrong parameter of the check.
                 lacks_tls = self.requires_tls() and names[-1] in ("tls", "ca_file")
                 kind = UnexpectedResponseError if lacks_tls else WrongParameterError
                 raise kind(f"{problem}: {error.detail}") from None
@@ -207,7 +208,8 @@ class HealthCheck:
                 require_healthy(other, last, response, self._also_healthy)
             except HealthCheckError:
                 continue
-            # Apache's default page must not excuse an application that has failed.
+            # Accept the response as proof of a wrong parameter only if it comes from the application. Apache's default
+            # page may answer in place of a failed application.
             is_same_page = names == (protocol,)
             if response.matched or is_same_page or isinstance(error, UnexpectedResponseError):
                 return names
@@ -236,7 +238,8 @@ class HealthCheck:
         previous = self.endpoint()
         endpoint = self._discover(reread=reread)
         if endpoint.port != previous.port and not bound_addresses(self._host, self._processes.pid(), endpoint.port):
-            # The configuration has been edited but not loaded, or could not be read.
+            # Use the previous endpoint again, because the server has not loaded the edited configuration, or the
+            # configuration could not be read.
             endpoint = previous
         self._endpoint = endpoint
         try:
@@ -245,7 +248,8 @@ class HealthCheck:
             answered = isinstance(error, BadResponseError)
             if answered or error.refused or error.timed_out or self._fixes_protocol():
                 raise
-            # A server drops a connection that uses the other protocol.
+            # Try HTTPS instead of HTTP, or the reverse, because a server drops a connection that uses the wrong
+            # protocol.
             other = Endpoint(
                 bind=endpoint.bind,
                 port=endpoint.port,
@@ -268,7 +272,7 @@ class HealthCheck:
         except TlsVerificationError as error:
             if not ca_file:
                 raise
-            # A bad certificate must not hide a failed application.
+            # Repeat the check without verification, so that a bad certificate does not hide a failed application.
             self._check(endpoint, deadline, verify=False)
             names = "parameters ca_file and host_header" if check_name else "parameter ca_file"
             raise TlsVerificationError(f"{error.detail} ({names})") from None
@@ -362,5 +366,5 @@ def _redirected(host: Host, pid: int, endpoint: Endpoint, location: str) -> Endp
 
 
 def _label(endpoint: Endpoint) -> str:
-    # A query may contain a token.
+    # Leave out the URL's query, which may contain a token.
     return endpoint.authority + endpoint.path.partition("?")[0]

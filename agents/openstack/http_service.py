@@ -9,6 +9,7 @@ from quorate.agents.common.parameters import supervision_parameters
 from quorate.agents.openstack import health, parameters
 from quorate.agents.openstack.endpoint import Endpoint
 from quorate.agents.openstack.stateless import UNRESPONSIVE, StatelessService
+from quorate.lib.ocf.daemon import POLL_INTERVAL
 from quorate.lib.ocf.declare import RUN_DIR, Action, Command, Parameter, StateFile, UnitOverride
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError, WrongParameterError
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, NOT_RUNNING, SUCCESS, OcfError, Rc
@@ -17,20 +18,25 @@ from quorate.lib.system.deadline import Deadline
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.agents.openstack.server import Server
-    from quorate.lib.ocf.agent import Context
+    from typing import TypeVar
+
+    from quorate.agents.openstack.server import ApplicationServer
+    from quorate.lib.ocf.agent import ActionContext
     from quorate.lib.ocf.params import Params
     from quorate.lib.system.port_block import PortBlock
     from quorate.lib.system.process import Process
+
+    ServerType = TypeVar("ServerType", bound=ApplicationServer)
 
 # Seconds for which a starting server may answer with errors. One that is still loading does not answer at all.
 BAD_RESPONSE_TIMEOUT = 3.0
 # Seconds after which a starting server that neither answers nor uses the CPU counts as hung.
 HUNG_START_TIMEOUT = 15.0
-# Seconds for a last check of such a server.
+# Seconds for one last health check of a starting server that seems to be hung.
 CONFIRM_DELAY = 2.0
 
-# The server has answered. A restart changes no certificate or parameter, and these are usually wrong on all nodes.
+# With these errors, the server has answered. A restart would not correct a certificate or a parameter, and such a
+# mistake usually affects all nodes.
 ALIVE_ERRORS = (TlsVerificationError, health.UnexpectedResponseError, WrongParameterError)
 
 ENDPOINT = StateFile(
@@ -43,7 +49,7 @@ ENDPOINT = StateFile(
 
 
 class HttpService(StatelessService):
-    """A stateless HTTP service that is active on every node. It runs under Apache unless a subclass says otherwise.
+    """A stateless HTTP service that is active on every node. A subclass chooses its server.
 
     Attributes:
         default_unit: The name of Debian's systemd unit, without the suffix.
@@ -53,6 +59,10 @@ class HttpService(StatelessService):
         also_healthy: Status codes other than 2xx that show a working application.
         url_prefix: The part of *health_path* that depends on where Apache mounts the application.
         wsgi_scripts: Shell patterns that identify the application's script in a ``WSGIScriptAlias``.
+        apache_config_parameter: The name of the parameter that holds the path of Apache's configuration.
+        listen_options: The options for the address and port of the standalone binary, if there is one.
+        listen_section: The section of the configuration that has those options.
+        runs_own_command: Whether the standalone binary replaces the command of the default unit.
         start_timeout: Seconds, which must allow for a busy host.
     """
 
@@ -65,13 +75,17 @@ class HttpService(StatelessService):
     wsgi_scripts: tuple[str, ...] = ()
     start_timeout = 90
     apache_config_parameter = "config"
+    listen_options: tuple[str, str] | None = None
+    listen_section = "DEFAULT"
+    runs_own_command = False
 
-    # Every request is logged, and rendering Horizon's login page takes 9 ms.
+    # Send a full request only at every fifth check, because the service logs every request, and Horizon needs 9 ms to
+    # render its login page.
     full_check_every = 5
     ignores_empty_connections = True
     process_markers = (ENDPOINT, UNRESPONSIVE)
 
-    _server: Server | None = None
+    _server: ApplicationServer | None = None
     # When the current series of bad responses during a start began, on the monotonic clock.
     _bad_responses_since: float | None = None
     # The sizes of the log files, in bytes, before a start or a request.
@@ -95,7 +109,7 @@ class HttpService(StatelessService):
             Action("meta-data", 5),
         )
 
-    def __init__(self, context: Context, params: Params) -> None:
+    def __init__(self, context: ActionContext, params: Params) -> None:
         super().__init__(context, params)
         self.readiness_interval = params.seconds("readiness_interval")
         self.health = health.HealthCheck(
@@ -114,24 +128,46 @@ class HttpService(StatelessService):
         """Return the parameters that describe the server."""
         return parameters.apache_site()
 
-    def create_server(self) -> Server:
-        """Return the server that the parameters select."""
-        from quorate.agents.openstack.apache.server import Apache
+    def server_class(self) -> type[ApplicationServer]:
+        """Return the kind of server that the parameters select."""
+        raise NotImplementedError
 
-        return Apache(self)
+    def check_before_launch(self) -> None:
+        """Raise OcfError if this instance would give its clients wrong answers."""
 
-    def choose_host(self, server_names: list[str]) -> str:
-        """Return the Host header for a virtual host with *server_names*, or "" to send the address."""
-        return server_names[0] if server_names else ""
+    def check_consistency(self) -> None:
+        """Raise OcfError if this instance disagrees with its peers. The depth-10 monitor and the status call this."""
+
+    def on_stopped(self) -> None:
+        """Clear the node attributes that :meth:`on_running` or :meth:`check_consistency` has published."""
 
     # --- the server
 
     @property
-    def server(self) -> Server:
+    def server(self) -> ApplicationServer:
         """The program that serves this resource."""
         if self._server is None:
-            self._server = self.create_server()
+            self._server = self.create_server(self.server_class())
         return self._server
+
+    def create_server(self, kind: type[ServerType]) -> ServerType:
+        """Return a server of the given *kind* for this resource."""
+        from quorate.agents.openstack.server import Application
+
+        application = Application(
+            self.name,
+            project=self.project,
+            default_unit=self.default_unit,
+            port=self.port,
+            health_path=self.health_path,
+            url_prefix=self.url_prefix,
+            wsgi_scripts=self.wsgi_scripts,
+            apache_config_parameter=self.apache_config_parameter,
+            listen_options=self.listen_options,
+            listen_section=self.listen_section,
+            runs_own_command=self.runs_own_command,
+        )
+        return kind(application, self.params, self.processes, self.health)
 
     def _configured_endpoint(self, reread: bool) -> Endpoint:
         if reread:
@@ -142,42 +178,124 @@ class HttpService(StatelessService):
         return self.server.command()
 
     def validate(self) -> None:
+        self.validate_server()
+
+    def validate_server(self) -> None:
+        """Raise OcfError unless the health check's parameters, the supervisor and the server can be used."""
         self.health.validate()
         if self.uses_systemd() and self.server.replaces_unit_command():
-            self.unit_override = UnitOverride()
-        # Not Daemon.validate(): only the server knows which program will run.
+            self.processes.unit_override = UnitOverride()
         self.validate_supervisor()
         self.server.validate()
 
-    def use_server(self, main: Process) -> None:
-        """Record *main*, which this resource did not start, as its main process."""
-        if self.processes.main():
-            return
-        # The sentinel may still watch a previous server.
+    def _adopt_server(self) -> Process | None:
+        """Record a running server in the pid file, even if the agent did not start it. Return its main process."""
+        main = self.server.find_main()
+        if main is None or self.belongs_to_another(main) or self.processes.main():
+            return main
+        # Unregister, because the sentinel may still watch a previous server process.
         self.registration.unregister()
-        is_adopted = False
-        if self.context.action != "stop":
-            is_adopted = self.processes.adopt_unit() is not None
+        is_adopted = self.context.action != "stop" and self.adopt_unit() is not None
         if not is_adopted:
             self.processes.adopt(main, "it serves this resource")
+        return main
 
     def monitor(self, depth: int) -> Rc:
         if self.context.probe or not self.processes.main():
             may_be_running = self.server.attach()
             if not may_be_running:
                 return NOT_RUNNING
-        rc = super().monitor(0)
+            self._adopt_server()
+        rc = self.monitor_service(0)
         if rc == SUCCESS:
             self.note_answer()
             if depth >= 10:
                 self.run_with_timeout(self.deep_check)
         return rc
 
+    # --- start
+
     def start(self) -> None:
-        # Not in spawn(), which a start in a running Apache does not call.
+        """Adopt or launch the server, and wait until the application answers. ``validate()`` has passed already."""
         self._skip_logged_lines()
-        self.server.before_start()
-        super().start()
+        self.server.lock_for_start()
+        # Other resources may be running a shared Apache already. The application then starts inside that server.
+        was_recorded = self.processes.main() is not None
+        self.server.enable_application(self._adopt_server(), was_recorded=was_recorded)
+        try:
+            self.registration.unregister()
+            if self.adopt_running():
+                self.log.info("start: the service is running already")
+                self._wait_until_serving()
+                self.processes.mark_started()
+                self.announce_running()
+            else:
+                self._launch_server()
+                self.registration.register()
+        except (OcfError, OSError) as error:
+            raise self.record_failed_start(error) from None
+        self.record_successful_start()
+
+    def _launch_server(self) -> None:
+        self.clear_leftovers()
+        self.startup.require_free_port(self.listens_on())
+        self.check_before_launch()
+        with self.startup.preparing_files():
+            if not self.uses_systemd():
+                self.server.prepare()
+        # Block the port during the start, because the server listens long before the application has loaded. A rejected
+        # client tries another node at once.
+        with self.startup.port_blocked(self.port_block(), enabled=self.params.flag("block_port")):
+            self.spawn(self.server.command())
+            self.startup.block_port_once_listening(self.listens_on())
+            self._wait_until_serving()
+            self.on_running()
+        self.startup.finish()
+
+    def _wait_until_serving(self) -> None:
+        """Wait until the health check passes, or fails for a cause that a restart cannot remove. Raises OcfError."""
+        self.server.spawned()
+        for _ in self.deadline.polls(POLL_INTERVAL):
+            self.require_main_process()
+            try:
+                self.run_health_check(self.check_deadline())
+                return
+            except HealthCheckError as error:
+                if self.diagnose(error).rc == DEGRADED:
+                    return
+                self._fail_if_broken_or_hung(error)
+                problem = error.detail
+        raise self.not_ready_error(self.deadline, problem)
+
+    def _fail_if_broken_or_hung(self, error: HealthCheckError) -> None:
+        """Raise OcfError if a starting server that fails its health check with *error* will not become ready.
+
+        Pacemaker recovers no other resource while a start runs, so waiting for the timeout prolongs other outages.
+        """
+        from quorate.lib.system.overload import is_idle
+
+        now = self.host.clock.monotonic()
+        if isinstance(error, health.BadResponseError):
+            # uWSGI and Apache keep running if the application cannot be loaded, and answer with status 500.
+            if self._bad_responses_since is None:
+                self._bad_responses_since = now
+            if now - self._bad_responses_since <= BAD_RESPONSE_TIMEOUT:
+                return
+            problem = error.detail
+        else:
+            self._bad_responses_since = None
+            if self.deadline.elapsed() < HUNG_START_TIMEOUT or not is_idle(self.host, self.processes.members()):
+                return
+            try:
+                # Check once more before failing, because the server may be idle only because it has just finished
+                # loading.
+                self.check_health(self.deadline.within(CONFIRM_DELAY))
+                return
+            except HealthCheckError as again:
+                problem = f"Hung while loading: {again.detail}"
+        # crm_mon truncates the exit reason, so the cause comes first.
+        cause = self.logged_error()
+        raise OcfError(ERR_GENERIC, f"Application error: {cause}; {problem}" if cause else problem)
 
     def _skip_logged_lines(self) -> None:
         """Make :meth:`boot_log` return only what is logged from now on."""
@@ -207,47 +325,20 @@ class HttpService(StatelessService):
         logged = (line for path in paths for line in self.host.files.tail(path, lines, sizes.get(path, 0)))
         return [line for line in logged if not is_about_a_request(line)]
 
-    def prepare(self) -> None:
-        if not self.uses_systemd():
-            self.server.prepare()
-
-    def wait_until_ready(self, deadline: Deadline) -> None:
-        self.server.spawned()
-        super().wait_until_ready(deadline)
-
-    def fail_start_early(self, error: HealthCheckError) -> None:
-        from quorate.lib.system.overload import is_idle
-
-        now = self.host.clock.monotonic()
-        if isinstance(error, health.BadResponseError):
-            # uWSGI and Apache keep running if the application cannot be loaded, and answer with status 500.
-            self._bad_responses_since = now if self._bad_responses_since is None else self._bad_responses_since
-            if now - self._bad_responses_since <= BAD_RESPONSE_TIMEOUT:
-                return
-            problem = error.detail
-        else:
-            self._bad_responses_since = None
-            waited = self.deadline.length - self.deadline.remaining()
-            if waited < HUNG_START_TIMEOUT or not is_idle(self.host, self.processes.members()):
-                return
-            try:
-                # It may have become idle because it has just finished loading.
-                self.check_health(self.deadline.within(CONFIRM_DELAY))
-                return
-            except HealthCheckError as again:
-                problem = f"Hung while loading: {again.detail}"
-        # crm_mon truncates, so the cause comes first.
-        cause = self.startup.logged_error()
-        raise OcfError(ERR_GENERIC, f"Application error: {cause}; {problem}" if cause else problem)
+    # --- stop
 
     def leave_server_running(self) -> bool:
-        return self.server.leave_running()
+        if self.server.is_unrelated():
+            return True
+        self.server.lock_for_stop()
+        return self.server.leave_running(self._adopt_server())
 
     def after_stop(self, *, was_running: bool) -> None:
         try:
             self.server.after_stop()
         finally:
-            super().after_stop(was_running=was_running)
+            self._withdraw_attribute()
+        self.on_stopped()
 
     # --- the health check
 
@@ -273,14 +364,18 @@ class HttpService(StatelessService):
             return OcfError(DEGRADED, error.detail)
         if error.refused:
             return OcfError(ERR_GENERIC, error.detail)
-        # An application that could not be loaded gives server errors until it is restarted, even on all nodes.
+        # An application that has never answered correctly may have failed to load. It then gives server errors until it
+        # is restarted, so restart it even if all nodes have that problem.
         has_worked = self.host.files.exists(self._marker(ENDPOINT))
         if self.context.action == "start" or (isinstance(error, health.BadResponseError) and not has_worked):
-            return self._diagnose_unfinished_start(error)
+            if cause := self._database_failure(error):
+                return OcfError(DEGRADED, f"Not restarted, because {cause}; {error.detail}")
+            return OcfError(ERR_GENERIC, error.detail)
         return self.judge_unresponsive(error.detail, answers=isinstance(error, health.BadResponseError))
 
-    def _diagnose_unfinished_start(self, error: HealthCheckError) -> OcfError:
-        return OcfError(ERR_GENERIC, error.detail)
+    def _database_failure(self, error: HealthCheckError) -> str:
+        """Describe a database failure that explains why the application has not loaded, or return ""."""
+        return ""
 
     # --- readiness
 
@@ -290,26 +385,46 @@ class HttpService(StatelessService):
     def _require_expected_answer(self, deadline: Deadline) -> None:
         """Run the health check. Raises as :meth:`check_readiness` does, with Unverified for a wrong parameter."""
         try:
-            super().check_readiness(deadline)
+            self.require_health(deadline)
         except health.UnexpectedResponseError as error:
             raise OcfError(DEGRADED, error.detail) from None
 
     def inspect_briefly(self) -> str:
         self._require_expected_answer(self.check_deadline())
+        self.check_consistency()
         return ""
 
     def inspect(self) -> str:
-        # Only this check verifies the certificate.
-        self._require_expected_answer(self.check_deadline())
-        return super().inspect()
+        try:
+            # Run the health check too, because the readiness check does not verify the server's certificate.
+            self._require_expected_answer(self.check_deadline())
+            self.inspect_readiness()
+        except OcfError as error:
+            # Log in to the database only after a failure, to explain it. A successful request has already used the
+            # database.
+            if problem := self._backend_problem(deep=True):
+                raise OcfError(DEGRADED, f"The API responds, but {problem}; {error.reason}") from None
+            raise
+        self.check_consistency()
+        return ""
 
     def deep_check(self) -> None:
+        """Check readiness, and log in to the database. The login also finds wrong credentials in the configuration."""
         from quorate.lib.ocf import sentinel_client
 
-        # The sentinel has a token, whereas this process would have to log in.
+        failure = None
+        # Prefer the sentinel's result: the sentinel has a token, whereas this process would have to log in.
         request = f"ready {self.context.instance}"
         if not self.context.recurring or sentinel_client.ask(self.host, request, RUN_DIR) != "yes":
-            from quorate.lib.ocf.readiness import preload, require_ready
+            from quorate.lib.ocf.readiness import preload
 
             preload(self.readiness_module())
-            require_ready(self.context, self.check_readiness, self.check_deadline())
+            try:
+                self.monitor_readiness()
+            except OcfError as error:
+                failure = error
+        if problem := self._backend_problem(deep=True):
+            raise OcfError(DEGRADED, f"The API responds, but {problem}")
+        if failure:
+            raise failure
+        self.check_consistency()

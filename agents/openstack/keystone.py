@@ -13,15 +13,14 @@ from quorate.lib.system.deadline import Deadline
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from quorate.agents.openstack.token_check import Answer, TokenCheck
 
 # Seconds for a peer to validate a token.
 PEER_TIMEOUT = 1.0
-# With a shared cache, an instance accepts whatever token a peer has validated, whatever its own keys and clock are.
-# The cache's key is the token's text, and Base64 ignores surplus padding. So this instance and its peers get different
-# spellings of a token. cryptography 51 refuses such padding, so a Keystone with that library gets the token as it is.
+# Extra Base64 padding that makes a token miss Keystone's shared cache. With that cache, an instance accepts any token
+# that a peer has validated, even if the instance's own keys or clock are wrong. The cache's key is the token's text,
+# and Base64 ignores surplus padding. So this instance and its peers get different spellings of a token. cryptography 51
+# refuses such padding, so a Keystone with that library gets the token as it is.
 OWN_PADDING = "=" * 4
 PEER_PADDING = "=" * 8
 
@@ -39,7 +38,7 @@ ADDRESS_ATTRIBUTE = NodeAttribute(
 )
 
 
-class Keystone(ApiService):
+class KeystoneApi(ApiService):
     name = "keystone"
     project = "keystone"
     default_unit = "keystone"
@@ -69,43 +68,122 @@ class Keystone(ApiService):
     _key_repository: str | None = None
     _peers: tuple[tuple[str, str], ...] = ()
     _token_check: TokenCheck | None = None
-    # None until a token has shown it.
+    # Whether Keystone accepts a token with surplus padding. None until a validation has shown that.
     _ignores_padding: bool | None = None
 
+    # --- start and stop. HttpService.start() has the steps, and calls these hooks.
+
+    def check_before_launch(self) -> None:
+        """Refuse to start with Fernet keys that the majority does not share."""
+        try:
+            self.check_consistency()
+        except OcfError as error:
+            if error.rc != DEGRADED:
+                raise
+
+    def on_running(self) -> None:
+        """Publish the address at which the peers can ask this instance about a token."""
+        if not self.context.node:
+            return
+        try:
+            address = self.listens_on()[0]
+            # A loopback address means that the server listens on all addresses, so publish the node's name instead.
+            if address.startswith("127.") or address in ("::1", "localhost"):
+                address = self.context.node
+            self.host.attributes.set(self._address_attribute(), address)
+        except (OSError, OcfError) as error:
+            self.log.info(f"{self.context.action}: cannot publish the address for the peers: {error}")
+
+    def _address_attribute(self) -> str:
+        return ADDRESS_ATTRIBUTE.name(self.context.instance)
+
+    def on_stopped(self) -> None:
+        # The keys of a stopped instance must not count when the peers compare theirs.
+        if self.context.node:
+            self.host.attributes.clear(self._keys_attribute())
+            self.host.attributes.clear(self._address_attribute())
+
+    def _keys_attribute(self) -> str:
+        return KEYS_ATTRIBUTE.name(self.context.instance)
+
+    def check_consistency(self) -> None:
+        """Raise OcfError if this instance and another reject each other's tokens. Only the minority fails."""
+        from quorate.agents.openstack import fernet
+
+        attributes = self.host.attributes
+        try:
+            node = self.node()
+            own = fernet.key_digests(self.host.files, self.params.text("config"))
+            published = attributes.all(self._keys_attribute())
+            changed = published.get(node) != ",".join(own)
+            # Do not publish the key digests in a manual call or for quorate status, which must change nothing.
+            if self.context.node and own and changed:
+                attributes.set(self._keys_attribute(), ",".join(own))
+        except (OSError, OcfError) as error:
+            self.log.info(f"{self.context.action}: cannot compare the Fernet keys with the peers': {error}")
+            return
+        digests = {name: value.split(",") for name, value in published.items() if value} | {node: own}
+        if own and (others := ", ".join(sorted(digests.keys() - fernet.compatible_nodes(node, digests)))):
+            if fernet.is_outvoted(node, digests):
+                # If this node's keys have just changed, only warn. The keys may have been replaced on all nodes, and
+                # the peers need one monitor interval to publish their new digests.
+                rc = DEGRADED if changed and self.context.action != "start" else ERR_GENERIC
+                raise OcfError(rc, f"Fernet keys differ from those on {others}: quorate doctor names the newest")
+            if not any(fernet.is_outvoted(name, digests) for name in digests):
+                raise OcfError(DEGRADED, f"Fernet keys differ from those on {others}: use the same keys on all nodes")
+
+    # --- readiness
+
     def readiness_module(self) -> str:
-        # This check never logs in, so it needs no keystoneauth1.
+        # Keystone's readiness check never logs in, so it does not need the module that imports keystoneauth1.
         return "quorate.agents.openstack.client_check"
 
     def _check_as_client(self, deadline: Deadline) -> None:
-        """Validate the token of another API's check. Without one, test the server and its database separately."""
+        """Ask Keystone to validate a token from another API's readiness check.
+
+        If there is no such token, test the server and its database separately.
+        """
         from quorate.agents.openstack.shared_tokens import tokens_in_use
         from quorate.agents.openstack.token_check import TokenCheck
-        from quorate.lib.ocf.readiness import ACTION, Unverified
+        from quorate.lib.ocf.readiness import Unverified
 
         self._require_keys()
-        self._token_check = self._token_check or TokenCheck()
-
-        def own_deadline() -> Deadline:
-            # In the sentinel, the time that the peers take does not count against this instance.
-            if self.context.action != ACTION:
-                return deadline
-            self.deadline = Deadline(deadline.clock, deadline.length)
-            return self.deadline
-
-        is_accepted = self._token_check.run(
-            tokens_in_use(self.host),
-            accepts=lambda token: self._validates(token, own_deadline()),
-            ask_peers=lambda token: self._compare_with_peers(token, own_deadline),
-        )
-        if is_accepted:
+        check = self._token_check = self._token_check or TokenCheck()
+        tokens = tokens_in_use(self.host)
+        if check.disputed:
+            # Test the disputed token again, and then test a current token as well. Accepting the disputed token proves
+            # no recovery, because an instance whose clock is behind accepts any token in the end.
+            self._judge_token(check, check.disputed, deadline)
+        token = check.next_token(tokens)
+        if token and self._judge_token(check, token, deadline):
             return
-        self._require_expected_answer(own_deadline())
+        self._require_expected_answer(self._own_deadline(deadline))
         try:
             self.params.require_files(self.host.files, "config")
         except OcfError as error:
             raise Unverified(error.reason) from None
         if problem := self._backend_problem(deep=True):
             raise OcfError(DEGRADED, f"The API responds, but {problem}")
+
+    def _judge_token(self, check: TokenCheck, token: str, deadline: Deadline) -> bool:
+        """Return whether this instance accepts *token*. Raises OcfError(DEGRADED) if only the peers accept it."""
+        if self._validates(token, self._own_deadline(deadline)):
+            check.record_acceptance()
+            return True
+        check.record_rejection(token, self._compare_with_peers(token, deadline))
+        return False
+
+    def _own_deadline(self, deadline: Deadline) -> Deadline:
+        """Return the deadline for a request to this instance.
+
+        In the sentinel, each request gets a new deadline, so that the time spent asking the peers does not count.
+        """
+        from quorate.lib.ocf.readiness import ACTION
+
+        if self.context.action != ACTION:
+            return deadline
+        self.deadline = Deadline(deadline.clock, deadline.length)
+        return self.deadline
 
     def _validates(self, token: str, deadline: Deadline) -> bool:
         """Return whether this instance accepts *token*, if possible in a spelling that the cache does not know."""
@@ -116,19 +194,19 @@ class Keystone(ApiService):
             self._ignores_padding = True
         return is_accepted
 
-    def _compare_with_peers(self, token: str, own_deadline: Callable[[], Deadline]) -> dict[str, Answer]:
+    def _compare_with_peers(self, token: str, deadline: Deadline) -> dict[str, Answer]:
         """Return the peers' answers to a *token* that this instance rejects, and find out if padding is the cause."""
         from quorate.agents.openstack.token_check import Answer
 
         if self._ignores_padding is False:
             answers = self._ask_peers(token)
-            # If this instance now has the token from the cache, so may the peers, and their answers prove nothing.
-            return {} if self._accepts(token, own_deadline()) else answers
+            # If this instance now accepts the token, the shared cache has it. The peers' answers are then inconclusive.
+            return {} if self._accepts(token, self._own_deadline(deadline)) else answers
         answers = self._ask_peers(token + PEER_PADDING)
         all_reject = all(answer is Answer.REJECTED for answer in answers.values())
-        if all_reject and self._ignores_padding is None and self._accepts(token, own_deadline()):
+        if all_reject and self._ignores_padding is None and self._accepts(token, self._own_deadline(deadline)):
             self._ignores_padding = False
-            # It has recorded valid tokens as invalid.
+            # The check has recorded valid tokens as invalid because of their padding, so begin a new one.
             self._token_check = None
         return answers
 
@@ -139,7 +217,7 @@ class Keystone(ApiService):
             published = self.host.attributes.all(self._address_attribute())
             self._peers = tuple((peer, address) for peer, address in published.items() if address and peer != node)
         except (OSError, OcfError):
-            # The last known peers are asked, so that a failure of Pacemaker returns no faulty instance to service.
+            # Ask the last known peers. Otherwise a failure of Pacemaker would return a faulty instance to service.
             pass
         return {peer: self._ask_peer(address, token) for peer, address in self._peers}
 
@@ -160,7 +238,7 @@ class Keystone(ApiService):
         return Answer.ACCEPTED if accepted else Answer.REJECTED
 
     def _require_keys(self) -> None:
-        """Raise OcfError(DEGRADED) if there is no Fernet key. The shared cache would hide that from a validation."""
+        """Raise OcfError(DEGRADED) if there is no Fernet key. A token validation could still pass from the cache."""
         from quorate.agents.openstack import fernet
 
         files = self.host.files
@@ -171,85 +249,5 @@ class Keystone(ApiService):
             if path and not (files.exists(path) and any(map(str.isdecimal, files.listdir(path)))):
                 raise OcfError(DEGRADED, f"There are no Fernet keys in {path}")
         except OSError:
-            # The running server may still have what this check cannot read.
+            # An unreadable key directory is no failure, because the running server may already have loaded the keys.
             return
-
-    def prepare(self) -> None:
-        try:
-            self._compare_keys()
-        except OcfError as error:
-            if error.rc != DEGRADED:
-                raise
-        super().prepare()
-
-    def launch(self) -> None:
-        super().launch()
-        self._publish_address()
-
-    def on_running(self) -> None:
-        super().on_running()
-        self._publish_address()
-
-    def _publish_address(self) -> None:
-        if not self.context.node:
-            return
-        try:
-            address = self.listens_on()[0]
-            # A server that listens on all addresses is checked through the loopback interface.
-            if address.startswith("127.") or address in ("::1", "localhost"):
-                address = self.context.node
-            self.host.attributes.set(self._address_attribute(), address)
-        except (OSError, OcfError) as error:
-            self.log.info(f"{self.context.action}: cannot publish the address for the peers: {error}")
-
-    def _address_attribute(self) -> str:
-        return ADDRESS_ATTRIBUTE.name(self.context.instance)
-
-    def after_stop(self, *, was_running: bool) -> None:
-        super().after_stop(was_running=was_running)
-        # Only running instances have a vote.
-        if self.context.node:
-            self.host.attributes.clear(self._keys_attribute())
-            self.host.attributes.clear(self._address_attribute())
-
-    def deep_check(self) -> None:
-        super().deep_check()
-        self._compare_keys()
-
-    def inspect_briefly(self) -> str:
-        super().inspect_briefly()
-        self._compare_keys()
-        return ""
-
-    def inspect(self) -> str:
-        super().inspect()
-        self._compare_keys()
-        return ""
-
-    def _keys_attribute(self) -> str:
-        return KEYS_ATTRIBUTE.name(self.context.instance)
-
-    def _compare_keys(self) -> None:
-        """Raise OcfError if this instance and another reject each other's tokens. Only the minority fails."""
-        from quorate.agents.openstack import fernet
-
-        attributes = self.host.attributes
-        try:
-            node = self.node()
-            own = fernet.key_digests(self.host.files, self.params.text("config"))
-            published = attributes.all(self._keys_attribute())
-            changed = published.get(node) != ",".join(own)
-            # Not for a manual call or quorate status, which must change nothing.
-            if self.context.node and own and changed:
-                attributes.set(self._keys_attribute(), ",".join(own))
-        except (OSError, OcfError) as error:
-            self.log.info(f"{self.context.action}: cannot compare the Fernet keys with the peers': {error}")
-            return
-        digests = {name: value.split(",") for name, value in published.items() if value} | {node: own}
-        if own and (others := ", ".join(sorted(digests.keys() - fernet.compatible_nodes(node, digests)))):
-            if fernet.is_outvoted(node, digests):
-                # If the keys were replaced everywhere, the peers need one monitor interval to publish theirs.
-                rc = DEGRADED if changed and self.context.action != "start" else ERR_GENERIC
-                raise OcfError(rc, f"Fernet keys differ from those on {others}: quorate doctor names the newest")
-            if not any(fernet.is_outvoted(name, digests) for name in digests):
-                raise OcfError(DEGRADED, f"Fernet keys differ from those on {others}: use the same keys on all nodes")

@@ -71,7 +71,7 @@ def log_in(host: Host, options: Mapping[str, str], deadline: Deadline, *, token:
         try:
             return plugin.get_auth_ref(Session(session=client, redirect=False, user_agent="quorate-monitor"))
         except ClientException as error:
-            # The message may quote the URL or the response.
+            # Report only the exception's type, because its message may quote the URL or the response.
             raise ValueError(type(error).__name__) from None
 
 
@@ -108,7 +108,7 @@ class _DeadlineTransport(BaseAdapter):
             tls=self._tls_context() if url.scheme == "https" else None,
             headers="Content-Type: application/json\r\n",
             body=request.body.decode() if isinstance(request.body, bytes) else str(request.body),
-            # JSON has no such byte, so the whole response is read.
+            # Expect a NUL byte, which JSON never contains, so that the whole response is read.
             expect=b"\0",
         )
         if answer.status != HTTPStatus.CREATED:

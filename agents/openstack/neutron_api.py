@@ -20,7 +20,8 @@ class NeutronApi(ApiService):
     packages = ("neutron-api",)
     migrations = ("neutron-db-manage upgrade heads",)
     catalog_type = "network"
-    # Even without Nova: Debian's [nova] has an auth_type but no auth_url, with which no plugin of Neutron can load.
+    # Configure [nova] even if Nova is not deployed. Debian's default section has an auth_type but no auth_url, which
+    # keeps all of Neutron's plugins from loading.
     login_sections = ("nova",)
     needs = ("neutron-periodic-workers",)
     shortdesc = "Manages OpenStack's networking API (neutron-api)"

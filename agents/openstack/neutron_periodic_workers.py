@@ -13,7 +13,7 @@ class NeutronPeriodicWorkers(RpcService):
     project = "neutron"
     default_options = "--config-file=/etc/neutron/plugins/ml2/ml2_conf.ini"
     uses_broker_when_idle = False
-    # Its tasks are threads of the main process.
+    # This daemon has no worker process, because its tasks are threads of the main process.
     needs_worker = False
     starts_after = ("keystone",)
     packages = ("neutron-periodic-workers",)

@@ -16,8 +16,9 @@ class NovaScheduler(RpcService):
     # Nova 34 sets the titles of its processes.
     process_names = ("nova-scheduler", "nova-scheduler:")
     workers_option = ("scheduler", "workers")
-    # On every node, so that discovery survives the loss of one. A unique key lets only one scheduler map a host,
-    # and the others log a warning (nova.scheduler.manager._discover_hosts_in_cells). Only unmapped hosts are read.
+    # Every scheduler discovers new hypervisors, so that the discovery survives the loss of a node. A unique key lets
+    # only one scheduler map a host, and the others log a warning (nova.scheduler.manager._discover_hosts_in_cells).
+    # Only unmapped hosts are read.
     settings = (("scheduler", "discover_hosts_in_cells_interval", "30"),)
     shortdesc = "Manages OpenStack's nova-scheduler"
     longdesc = "Runs nova-scheduler on every node. It cannot start while Keystone or placement is down."

@@ -14,7 +14,7 @@ Options = dict[tuple[str, str], str]
 
 # An escaped dollar sign, $name or ${name}. A name may begin with its section and a dot.
 _REFERENCE = r"\$\$|\$([_a-zA-Z][._a-zA-Z0-9]*)|\$\{([_a-zA-Z][._a-zA-Z0-9]*)\}"
-# The service's account may be able to write the file, so root limits what its references can cost.
+# Limit the nesting of $references. The service's account may be able to write the file, and root expands it.
 _MAX_DEPTH = 50
 _MAX_INSERTED_CHARACTERS = 1 << 20
 

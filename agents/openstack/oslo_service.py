@@ -8,37 +8,22 @@ besides the attributes of :class:`quorate.lib.ocf.declare.ServiceFacts`:
 * ``default_file``: The file in ``/etc/default`` that the unit reads, if it is not named like the unit.
 """
 
-# The depth-0 monitor loads this module, so expensive modules are imported where they are used.
+# A probe loads this module, so expensive modules are imported where they are used.
 # ruff: noqa: PLC0415
 
 from __future__ import annotations
 
-from quorate.lib.ocf.declare import Command, Parameter
+from quorate.lib.ocf.declare import Command
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.lib.ocf.agent import Context
+    from quorate.lib.ocf.agent import ActionContext
     from quorate.lib.ocf.params import Params
     from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.host import Host
 
 # Seconds for each step of a check of the database or a broker.
 BACKEND_TIMEOUT = 3.0
-
-
-def project_parameters(project: str, config_name: str = "") -> tuple[Parameter, Parameter]:
-    """Declare ``config`` and ``user``. *config_name* is the configuration file, if it is not ``PROJECT.conf``."""
-    return (
-        Parameter(
-            "config",
-            default=f"/etc/{project}/{config_name or project + '.conf'}",
-            shortdesc="Service configuration",
-            longdesc=f"The configuration file of {project}. The depth-10 monitor reads the service's "
-            "credentials from it and from the directory of the same name with '.d' appended. It should not be "
-            "world-readable.",
-        ),
-        Parameter("user", default=project, shortdesc="User", longdesc="The system user that the service runs as."),
-    )
 
 
 def service_command(params: Params, argv: list[str]) -> Command:
@@ -51,12 +36,13 @@ def binary_command(host: Host, params: Params, *options: str) -> Command:
     config = params.text("config")
     argv = [params.text("binary"), f"--config-file={config}", *options]
     if host.files.exists(f"{config}.d"):
-        # Otherwise oslo.config would read this directory first, and the file would override it.
+        # Name CONFIG.d explicitly. Otherwise oslo.config would read that directory first, and the main file would
+        # override it.
         argv.append(f"--config-dir={config}.d")
     return service_command(params, [*argv, f"--log-file={params.text('log')}"])
 
 
-def validate_config(context: Context, params: Params, *, is_passed: bool) -> None:
+def validate_config(context: ActionContext, params: Params, *, is_passed: bool) -> None:
     """Raise OcfError if the configuration file is missing, or any account could take over the service through it.
 
     is_passed: The agent chooses the command. Otherwise the unit may read another file, so a start does not need it.
@@ -69,7 +55,7 @@ def validate_config(context: Context, params: Params, *, is_passed: bool) -> Non
         params.require_files(files, "config")
     else:
         tolerate_at_start(context, lambda: params.require_files(files, "config"))
-    # Debian's neutron.conf is writable by the service's group.
+    # Allow write access for the file's group, because Debian's neutron.conf is writable by the service's group.
     require_write_protected(context.host, params.text("config"), "config", OTHERS_WRITE)
     advise_if_readable(context, params.text("config"))
 

@@ -121,7 +121,7 @@ def api(name: str, project: str, binary: str, common: tuple[Parameter, ...]) -> 
         ),
         *common,
         *_apache_files("apache_config"),
-        # When a database node dies, writes can block for 6 s and occupy all workers.
+        # Allow 10 s, because when a database node dies, writes can block for 6 s and occupy all of the API's workers.
         check_timeout_parameter("10s"),
         log_parameter(f"/var/log/{project}/{name}.log", "The service's log"),
     )

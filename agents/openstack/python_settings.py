@@ -85,7 +85,7 @@ def _changed_names(code: ast.AST) -> Iterator[str]:
         match node := pending.pop():
             case ast.FunctionDef() | ast.ClassDef():
                 yield node.name
-                # Its variables are local, unless it says otherwise.
+                # The variables of a function or class are local, except those that it declares as global.
                 pending += [inner for inner in ast.walk(node) if isinstance(inner, ast.Global)]
                 continue
             case ast.Global(names):

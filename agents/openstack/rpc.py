@@ -10,11 +10,10 @@ shows whether it works. :mod:`.liveness` says when a daemon that does not answer
 from __future__ import annotations
 
 from quorate.agents.common.parameters import check_timeout_parameter, log_parameter, supervision_parameters
-from quorate.agents.openstack import oslo_service
-from quorate.agents.openstack.oslo_service import BACKEND_TIMEOUT
 from quorate.agents.openstack.stateless import (
     UNRESPONSIVE,
     StatelessService,
+    project_parameters,
     suspended_worker,
     unresponsive_timeout_parameter,
 )
@@ -29,16 +28,16 @@ if TYPE_CHECKING:
 
 # Seconds between two pings of a starting daemon. Each runs a Python process.
 START_POLL_INTERVAL = 0.8
-# Seconds after which a start leaves a daemon that is silent, but not busy loading, to the monitor.
+# Seconds after which a start stops waiting for a daemon that is neither answering nor busy. The monitor takes over.
 SILENT_START_TIMEOUT = 15.0
 # Seconds after which a stop kills a daemon that does not answer, however long the stop's timeout is.
 SILENT_STOP_TIMEOUT = 42.0
-# Seconds for the ping with which a stop finds that out.
+# Seconds for the ping with which a stop checks whether the daemon answers.
 STOP_PING_TIMEOUT = 5.0
 # The stop timeout of Nova's daemons. SIGKILL follows after 70% of it, and Nova 34 gives its running tasks 180 s.
 # See https://docs.openstack.org/nova/latest/configuration/config.html#DEFAULT.graceful_shutdown_timeout.
 NOVA_STOP_TIMEOUT = 280
-# Seconds for which a start waits until a daemon that cannot be asked has finished loading.
+# Seconds for which a start waits until a daemon that cannot be pinged has finished loading.
 LOAD_TIMEOUT = 15.0
 
 
@@ -101,7 +100,7 @@ class RpcService(StatelessService):
                 longdesc="The program to run. If binary, config or options is set and unit is not, the agent's command "
                 "replaces that of the default unit.",
             ),
-            *oslo_service.project_parameters(cls.project, cls.config_name),
+            *project_parameters(cls.project, cls.config_name),
             Parameter(
                 "options",
                 default=cls.default_options,
@@ -149,6 +148,8 @@ class RpcService(StatelessService):
         return [f"{self.topic}.{self.rpc_host(options)}"] if self.topic else []
 
     def command(self) -> Command:
+        from quorate.agents.openstack import oslo_service
+
         return oslo_service.binary_command(self.host, self.params, *self.params.text("options").split())
 
     def replaces_unit_command(self) -> bool:
@@ -156,14 +157,18 @@ class RpcService(StatelessService):
         return bool(self.params.given.keys() & {"binary", "config", "options"}) and "unit" not in self.params.given
 
     def validate(self) -> None:
+        from quorate.agents.openstack import oslo_service
         from quorate.lib.ocf.advice import tolerate_at_start
 
+        self.validate_declaration()
         if self.replaces_unit_command():
-            self.unit_override = UnitOverride()
-        super().validate()
+            self.processes.unit_override = UnitOverride()
+        self.validate_program()
         oslo_service.validate_config(self.context, self.params, is_passed=not self.runs_unit_command())
-        # The daemon may have another transport, or another file. Then only the monitor's ping is impossible.
+        # An unusable transport_url only causes a warning, because the daemon may use another transport or another
+        # configuration file. The monitor then cannot ping the daemon.
         tolerate_at_start(self.context, self._require_transport)
+        self.validate_service()
 
     def _require_transport(self) -> None:
         from quorate.agents.openstack.transport import read_transport
@@ -176,16 +181,20 @@ class RpcService(StatelessService):
             raise OcfError(ERR_ARGS, f"{error}: see {self.params.text('config')}") from None
 
     def known_secrets(self) -> list[str]:
+        from quorate.agents.openstack import oslo_service
+
         return oslo_service.known_secrets(self.host, self.params)
 
     def _backend_problem(self, *, deep: bool) -> str:
+        from quorate.agents.openstack import oslo_service
+
         return oslo_service.backend_problem(self.host, self.params, self.database_sections, self.deadline, deep=deep)
 
     # --- stop
 
     def terminate(self, deadline: Deadline) -> None:
         """Wait long only for a daemon that works, because Pacemaker recovers no other resource meanwhile."""
-        from quorate.lib.ocf.termination import GRACEFUL_SHARE, terminate_service
+        from quorate.lib.ocf.termination import GRACEFUL_SHARE
 
         kill_at = deadline.share(GRACEFUL_SHARE)
         if kill_at.remaining() > SILENT_STOP_TIMEOUT:
@@ -193,7 +202,7 @@ class RpcService(StatelessService):
             is_working = self.processes.best_effort("pinging the daemon", self._is_working)
             if not is_working:
                 kill_at = early
-        terminate_service(self.processes, deadline, self.helpers_in_use, kill_at=kill_at)
+        self.terminate_processes(deadline, kill_at=kill_at)
 
     def _is_working(self) -> bool:
         if not self.processes.main() or self.host.files.exists(self._marker(UNRESPONSIVE)):
@@ -211,25 +220,28 @@ class RpcService(StatelessService):
     def startup_problem(self) -> str:
         from quorate.lib.system.overload import is_busy, is_idle
 
+        # If the daemon has no RPC topic, broker connection or worker to check, wait until it uses no more CPU.
         # Otherwise the start would succeed before the daemon has read its configuration, and perhaps exited.
         has_sign_of_life = self.topic or self.uses_broker_when_idle or self.needs_worker
-        must_wait = not has_sign_of_life and self.deadline.length - self.deadline.remaining() < LOAD_TIMEOUT
+        must_wait = not has_sign_of_life and self.deadline.elapsed() < LOAD_TIMEOUT
         is_loading = must_wait and not is_idle(self.host, self.processes.members())
-        super().startup_problem()
+        self.require_main_process()
         if is_loading:
             return "The daemon is still loading"
         try:
             problem = self._problem()
         except BackendDown as error:
-            # The daemon retries by itself. Failing would use up its migration-threshold during the outage.
+            # Let the start succeed, because the daemon retries the back end by itself. Failed starts would reach
+            # migration-threshold during the back end's outage.
             self.log.warning(f"start: cannot verify that the daemon works: {error}")
             return ""
         if not problem:
             return ""
-        waited = self.deadline.length - self.deadline.remaining()
+        waited = self.deadline.elapsed()
         if waited > SILENT_START_TIMEOUT and not is_busy(self.host, self.processes.members()):
-            # It may still be retrying a back end, but Pacemaker recovers no other resource while this start runs.
-            self._write_unresponsive(None, self.startup.logged_error())
+            # Let the start succeed without an answer. The daemon may still be retrying a back end, and Pacemaker
+            # recovers no other resource while this start runs.
+            self._write_unresponsive(None, self.logged_error())
             self.log.warning(f"start: leaving the daemon to the depth-10 monitor: {problem}")
             return ""
         self.host.clock.sleep(self.deadline.at_most(START_POLL_INTERVAL))
@@ -243,15 +255,14 @@ class RpcService(StatelessService):
             raise (OcfError(DEGRADED, str(error)) if verdict.rc == DEGRADED else verdict) from None
         if not problem:
             self.note_answer()
-        problems: list[str] = []
         try:
-            self.run_with_timeout(lambda: problems.append(self._backend_problem(deep=True)))
+            database_problem = self.run_with_timeout(lambda: self._backend_problem(deep=True))
         except OcfError as error:
-            problems.append(error.reason)
+            database_problem = error.reason
         if problem:
-            raise self.judge_unresponsive(self._with_start_error(problem), problems[0])
-        if problems[0]:
-            raise OcfError(DEGRADED, f"The daemon is running, but {problems[0]}")
+            raise self.judge_unresponsive(self._with_start_error(problem), database_problem)
+        if database_problem:
+            raise OcfError(DEGRADED, f"The daemon is running, but {database_problem}")
 
     def inspect(self) -> str:
         try:
@@ -277,14 +288,18 @@ class RpcService(StatelessService):
 
     def _problem(self, deadline: Deadline | None = None) -> str:
         """Return why the daemon is not working although a broker is, or "". Raises BackendDown."""
-        from quorate.agents.openstack import transport
+        return self._check_workers_and_broker(deadline)
+
+    def _check_workers_and_broker(self, deadline: Deadline | None) -> str:
+        from quorate.agents.openstack import oslo_service, transport
 
         main = self.processes.main()
         processes = self.processes.members()
         if suspended := suspended_worker(processes):
             return suspended
         if not self.topic and not self.uses_broker_when_idle:
-            # The daemon also runs other programs while it starts.
+            # Count only children with the main process's name as workers, because the daemon also runs other programs
+            # while it starts.
             workers = [
                 process for process in processes if main and (process.parent, process.comm) == (main.pid, main.comm)
             ]
@@ -299,7 +314,7 @@ class RpcService(StatelessService):
             brokers,
             queues=self.queues(options),
             user=self.service_user(),
-            broker_timeout=BACKEND_TIMEOUT,
+            broker_timeout=oslo_service.BACKEND_TIMEOUT,
             reply_timeout=self.params.seconds("check_timeout"),
             deadline=deadline or self.deadline,
         )

@@ -95,13 +95,13 @@ def _ping(connection: Any, request: dict[str, Any]) -> str:
     if not pending:
         return ""
     with _within(broker_timeout):
-        # The silence says nothing about the daemon if the broker has hung meanwhile.
+        # Check that the broker still answers. If it has hung, the missing reply is inconclusive.
         channel.queue_declare(reply_queue, passive=True)
     return f"No reply to RPC pings on queue {min(pending.values())}"
 
 
 def _describe(error: Exception) -> str:
-    # The text of a connection error can contain the login.
+    # Do not quote a connection error, because its text can contain the login.
     if isinstance(error, (exceptions.AuthenticationError, exceptions.ProbableAuthenticationError)):
         return "refuses the login in transport_url"
     if isinstance(error, exceptions.ConnectionBlockedTimeout):

@@ -7,59 +7,61 @@ from quorate.lib.system import ownership
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from typing import Protocol
-
     from quorate.agents.openstack.endpoint import Endpoint
     from quorate.agents.openstack.health import HealthCheck
-    from quorate.lib.ocf.agent import Context
     from quorate.lib.ocf.declare import Command
     from quorate.lib.ocf.params import Params
     from quorate.lib.ocf.supervised import Processes
-    from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.process import Process
 
-    class Service(Protocol):
-        """The part of ``HttpService`` that a server uses."""
 
-        name: str
-        default_unit: str
-        port: int
-        health_path: str
-        url_prefix: str
-        wsgi_scripts: tuple[str, ...]
-        apache_config_parameter: str
-        context: Context
-        params: Params
-        processes: Processes
-        health: HealthCheck
-        deadline: Deadline
+class Application:
+    """What a server needs from the declaration of its service. ``HttpService`` describes these attributes."""
 
-        def choose_host(self, server_names: list[str]) -> str: ...
-        def uses_systemd(self) -> bool: ...
-        def use_server(self, main: Process) -> None: ...
+    def __init__(
+        self,
+        name: str,
+        *,
+        project: str,
+        default_unit: str,
+        port: int,
+        health_path: str,
+        url_prefix: str,
+        wsgi_scripts: tuple[str, ...],
+        apache_config_parameter: str,
+        listen_options: tuple[str, str] | None,
+        listen_section: str,
+        runs_own_command: bool,
+    ) -> None:
+        self.name = name
+        self.project = project
+        self.default_unit = default_unit
+        self.port = port
+        self.health_path = health_path
+        self.url_prefix = url_prefix
+        self.wsgi_scripts = wsgi_scripts
+        self.apache_config_parameter = apache_config_parameter
+        self.listen_options = listen_options
+        self.listen_section = listen_section
+        self.runs_own_command = runs_own_command
 
-    class Api(Service, Protocol):
-        """The part of ``ApiService`` that a server uses."""
 
-        project: str
-        listen_options: tuple[str, str] | None
-        listen_section: str
-        runs_own_command: bool
+class ApplicationServer:
+    """The program that serves *application*. The defaults suit a program that belongs to a single resource.
 
-
-class Server:
-    """The program that serves *service*. The defaults suit one that belongs to a single resource.
-
-    The recurring monitor of a healthy service does not use it, so its methods may parse files and run commands.
+    The recurring monitor of a healthy service does not use this class, so its methods may parse files and run commands.
     """
 
     # If true, the addresses to block during a start are not known until the server listens.
     may_have_several_sockets = False
 
-    def __init__(self, service: Service) -> None:
-        self.service = service
-        self.host = service.context.host
-        self.params = service.params
+    def __init__(self, application: Application, params: Params, processes: Processes, health: HealthCheck) -> None:
+        self.application = application
+        self.params = params
+        self.processes = processes
+        self.health = health
+        self.context = processes.context
+        self.host = processes.host
 
     def command(self) -> Command:
         """Return the command that runs the server in the foreground."""
@@ -90,35 +92,49 @@ class Server:
         """Return whether a process with command line *argv* is this server."""
         return False
 
-    def _adopt_listener(self) -> None:
-        """Record a server that was started manually or by another agent, recognised by account, port and command."""
+    def find_main(self) -> Process | None:
+        """Return a server that was started manually or by another agent, recognised by account, port and command."""
         host = self.host
-        service = self.service
-        if service.processes.record():
-            # If that process has exited, the listener is an orphaned worker.
-            return
-        sockets = {f"socket:[{listener.inode}]" for listener in host.listeners(service.health.endpoint().port)}
-        accounts = (0, host.user_id(service.processes.user))
-        for process in sorted(ownership.all_processes(host) if sockets else (), key=lambda p: (p.start, p.pid)):
+        if self.processes.record():
+            # Adopt nothing if a pid file exists. If the process in that file has exited, any remaining listener is an
+            # orphaned worker.
+            return None
+        sockets = {f"socket:[{listener.inode}]" for listener in host.listeners(self.health.endpoint().port)}
+        if not sockets:
+            return None
+        accounts = (0, host.user_id(self.processes.user))
+        for process in sorted(ownership.all_processes(host), key=lambda p: (p.start, p.pid)):
             pid = process.pid
             if ownership.runs_as(host, pid, accounts) and sockets.intersection(ownership.open_files(host, pid)):
                 argv = ownership.read_proc(host, pid, "cmdline").decode(errors="replace").replace("\0", " ").split()
                 if self.is_own_command(argv) and not ownership.claimed_instance(host, pid):
-                    service.use_server(process)
-                    return
+                    return process
+        return None
+
+    # --- for a server that several resources share
 
     def attach(self) -> bool:
-        """Prepare a monitor that has no recorded process. Return false if the application is known to be stopped."""
-        self._adopt_listener()
+        """Register with the server's other resources. Return false if the application is known to be stopped."""
         return True
 
-    def before_start(self) -> None:
-        """Enable the application, and record the main process if another resource is running the server."""
-        self._adopt_listener()
+    def lock_for_start(self) -> None:
+        """Keep the other resources from starting or stopping the server until :meth:`spawned`. Raises OcfError."""
 
-    def leave_running(self) -> bool:
-        """Stop only the application if others use the server. Return false if the server must stop."""
-        self._adopt_listener()
+    def enable_application(self, main: Process | None, *, was_recorded: bool) -> None:
+        """Make the running server *main*, or else the next server, serve the application.
+
+        was_recorded: The resource's pid file already named a live process before this start.
+        """
+
+    def is_unrelated(self) -> bool:
+        """Return whether the server does not have the application, so that a stop must leave the server alone."""
+        return False
+
+    def lock_for_stop(self) -> None:
+        """Try to keep the other resources from starting or stopping the server until :meth:`after_stop`."""
+
+    def leave_running(self, main: Process | None) -> bool:
+        """Stop only the application if others use the server *main*. Return false if the server must stop."""
         return False
 
     def after_stop(self) -> None:

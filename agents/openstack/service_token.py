@@ -1,6 +1,6 @@
 """Log in to Keystone as a service does, with the account in its ``[keystone_authtoken]`` section.
 
-The token is sent only to that service and to Keystone, so it gives neither anything that it did not have.
+The token is sent only to that service and to Keystone, and both already have that account's rights.
 See https://docs.openstack.org/api-ref/identity/v3/#password-authentication-with-scoped-authorization.
 """
 
@@ -12,7 +12,7 @@ from keystoneauth1.access import AccessInfo
 
 from quorate.agents.openstack import keystone_login, oslo_config, shared_tokens
 from quorate.lib.ocf.readiness import Unverified
-from quorate.lib.probes.tcp import Connection, HealthCheckError
+from quorate.lib.probes.tcp import HealthCheckError, ProbeConnection
 from quorate.lib.rc import DEGRADED, OcfError
 from quorate.lib.system.deadline import Deadline
 
@@ -25,11 +25,12 @@ SECTION = "keystone_authtoken"
 RETRY_AFTER_REFUSAL = 30.0
 # Seconds between logins after another error.
 RETRY_AFTER_ERROR = 2.0
-# Seconds after which a token is exchanged for a new one. No cache knows that one, so the service has to ask Keystone.
+# Seconds after which a token is exchanged for a new one. The new token is in no cache, so the service has to ask
+# Keystone.
 RENEW_AFTER = 60.0
 # The share of a token's lifetime for which it is used, because Keystone would log an expired one as invalid.
 LIFETIME_SHARE = 0.8
-# Seconds for a connection to Keystone, after which a login decides.
+# Seconds for a test connection to Keystone. If it fails, the check tries a full login.
 CONNECT_TIMEOUT = 1.0
 
 
@@ -51,7 +52,8 @@ class ServiceToken:
 
         Raises:
             Unverified: The configuration has no usable login with a password.
-            OcfError: DEGRADED if Keystone gives no token, so that the service cannot validate its clients' either.
+            OcfError: DEGRADED if Keystone gives no token, which means that the service cannot validate its clients'
+                tokens.
         """
         now = self.host.clock.monotonic()
         if self._token and now >= self._usable_until:
@@ -89,10 +91,10 @@ class ServiceToken:
             self._next_login = min(self._next_login, self.host.clock.monotonic())
 
     def _reaches_keystone(self, deadline: Deadline) -> bool:
-        """Only connect. The service has cached the token, so its answer would not show that it is cut off."""
+        """Test a TCP connection to Keystone. The service has cached the token, and accepts it even without Keystone."""
         address = keystone_login.address_of(self._options["auth_url"])
         try:
-            Connection(self.host, address, deadline.within(CONNECT_TIMEOUT)).close()
+            ProbeConnection(self.host, address, deadline.within(CONNECT_TIMEOUT)).close()
         except HealthCheckError:
             return False
         return True
@@ -108,7 +110,8 @@ class ServiceToken:
             if error.status < 500:
                 self._next_login = now + RETRY_AFTER_REFUSAL
             return f"Login to Keystone fails for {self._options['username']} ([{SECTION}]): {error}"
-        # An exchange does not extend the lifetime.
+        # Set the expiry only after a login with the password, because a token that is exchanged for another keeps its
+        # expiry.
         if not self._token:
             if access.expires is None or access.issued is None:
                 raise ValueError("The token has no lifetime")
@@ -130,7 +133,7 @@ class ServiceToken:
             except keystone_login.NoTokenError as error:
                 if error.status not in (401, 403, 404):
                     raise
-            # It was revoked, or allow_rescope_scoped_token is off.
+            # Keystone refuses to exchange the token if it was revoked, or if allow_rescope_scoped_token is off.
             self._token = ""
         self._options = self._read_options()
         return keystone_login.log_in(self.host, self._options, deadline)

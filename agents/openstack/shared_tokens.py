@@ -43,5 +43,6 @@ def peer_tls(host: Host) -> ssl.SSLContext:
     paths = {holder.ca_file() for holder in list(_IN_USE) if holder.host is host} - {""}
     if not paths:
         return ssl.create_default_context()
-    # The certificate of an instance need not name the address on which it listens.
+    # Host names are not verified, because an instance's certificate need not name the address on which the instance
+    # listens.
     return client_context(b"\n".join(map(host.files.read_secret, sorted(paths))), check_name=False)

@@ -5,21 +5,18 @@ from __future__ import annotations
 from quorate.agents.openstack import oslo_config
 from quorate.agents.openstack.endpoint import Endpoint
 from quorate.agents.openstack.oslo_service import binary_command
-from quorate.agents.openstack.server import Server
+from quorate.agents.openstack.server import ApplicationServer
 from quorate.lib.ocf.advice import tolerate_at_start
 from quorate.lib.rc import ERR_ARGS, OcfError
 from quorate.lib.system.addresses import ANY_IPV4, covers, numeric, with_port
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from quorate.agents.openstack.server import Api
     from quorate.lib.ocf.declare import Command
 
 
-class Standalone(Server):
+class Standalone(ApplicationServer):
     """The service's own binary. Its configuration file sets the address, the port and TLS."""
-
-    service: Api
 
     def command(self) -> Command:
         return binary_command(self.host, self.params)
@@ -29,41 +26,45 @@ class Standalone(Server):
         return self.params.text("binary") in argv[:3] and (not configs or self.params.text("config") in configs)
 
     def replaces_unit_command(self) -> bool:
-        return (self.service.runs_own_command or "binary" in self.params.given) and "unit" not in self.params.given
+        return (self.application.runs_own_command or "binary" in self.params.given) and "unit" not in self.params.given
 
     def endpoint(self) -> Endpoint:
         try:
             options = oslo_config.load(self.host.files, self.params.text("config"))
         except OSError:
             options = {}
-        section = oslo_config.section_name(self.service.listen_section)
-        address, port = (options.get((section, name), "") for name in self.service.listen_options or ("", ""))
+        section = oslo_config.section_name(self.application.listen_section)
+        address, port = (options.get((section, name), "") for name in self.application.listen_options or ("", ""))
         valid = port.isdecimal() and len(port) < 6 and 0 < int(port) < 65536
-        # A name, or $my_ip if that is not set, is left to be read from the listening socket. The check detects TLS.
+        # If the configured address is a host name or an unset $my_ip, the health check reads the address from the
+        # listening socket instead. The health check also detects TLS.
         bind = numeric(address or ANY_IPV4)
         return Endpoint(
             bind=bind,
-            port=int(port) if valid else self.service.port,
+            port=int(port) if valid else self.application.port,
             tls=False,
             authority="",
-            path=self.service.health_path,
+            path=self.application.health_path,
         )
 
     def validate(self) -> None:
-        if self.replaces_unit_command() or not self.service.uses_systemd():
+        if self.replaces_unit_command() or not self.processes.uses_systemd():
             self._require_program(self.params.text("binary"))
-        # The unit, or a file that the agent does not read, may set the address.
-        tolerate_at_start(self.service.context, self._validate_address)
+        # A problem with the listening address only causes a warning, because the unit, or a file that the agent does
+        # not read, may set the address.
+        tolerate_at_start(self.context, self._validate_address)
 
     def _validate_address(self) -> None:
-        if self.service.listen_options is None:
-            raise OcfError(ERR_ARGS, f"{self.service.name} has no standalone server: use uWSGI, or set unit=apache2")
+        if self.application.listen_options is None:
+            raise OcfError(
+                ERR_ARGS, f"{self.application.name} has no standalone server: use uWSGI, or set unit=apache2"
+            )
         configured = self.endpoint()
-        wanted = self.service.health.endpoint()
+        wanted = self.health.endpoint()
         address = numeric(wanted.bind)
         if configured.port != wanted.port or (configured.bind and address and not covers(configured.bind, address)):
             raise OcfError(
                 ERR_ARGS,
-                f"Parameters bind and port disagree with {' and '.join(self.service.listen_options)} in "
+                f"Parameters bind and port disagree with {' and '.join(self.application.listen_options)} in "
                 f"{self.params.text('config')} ({with_port(configured.bind, configured.port)})",
             )

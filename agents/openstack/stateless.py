@@ -13,10 +13,13 @@ from quorate.lib.system.process import descendants
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
+    from typing import TypeVar
 
     from quorate.lib.probes.tcp import HealthCheckError
     from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.process import Process
+
+    T = TypeVar("T")
 
 # The share of a monitor's remaining time for one step. If Pacemaker's timeout expired, it would restart the service.
 TIME_SHARE = 0.7
@@ -36,6 +39,21 @@ UNRESPONSIVE_ATTRIBUTE = NodeAttribute(
 )
 
 
+def project_parameters(project: str, config_name: str = "") -> tuple[Parameter, Parameter]:
+    """Declare ``config`` and ``user``. *config_name* is the configuration file, if it is not ``PROJECT.conf``."""
+    return (
+        Parameter(
+            "config",
+            default=f"/etc/{project}/{config_name or project + '.conf'}",
+            shortdesc="Service configuration",
+            longdesc=f"The configuration file of {project}. The depth-10 monitor reads the service's "
+            "credentials from it and from the directory of the same name with '.d' appended. It should not be "
+            "world-readable.",
+        ),
+        Parameter("user", default=project, shortdesc="User", longdesc="The system user that the service runs as."),
+    )
+
+
 def unresponsive_timeout_parameter(default: str, advice: str = "") -> Parameter:
     """Declare the grace period. *advice* ends its description."""
     return Parameter(
@@ -52,11 +70,10 @@ def unresponsive_timeout_parameter(default: str, advice: str = "") -> Parameter:
 
 
 class StatelessService(Daemon):
-    """A service that no peer waits for, so that its restart is never urgent while its processes run."""
+    """A service whose instances do not wait for each other. A restart is never urgent while its processes run."""
 
-    def runs_unit_command(self) -> bool:
-        """Return whether a start runs the unit's own command. Only ``validate()`` decides to replace that."""
-        return self.uses_systemd() and self.unit_override is None
+    def validate_declaration(self) -> None:
+        """Raise OcfError if a generic agent's parameters describe a service that must not run."""
 
     def _backend_problem(self, *, deep: bool) -> str:
         """Describe a database that is down, or return "". deep: Also run a query with the service's login."""
@@ -64,18 +81,20 @@ class StatelessService(Daemon):
 
     def sentinel_check(self, deadline: Deadline) -> str:
         if suspended := suspended_worker(descendants(self.host, self.processes.pid())):
-            # In a shared Apache, the worker may belong to another resource. A request shows whether it matters.
+            # In a shared Apache, the suspended worker may belong to another resource. A full health check shows whether
+            # this resource is affected.
             if not self.probes_tcp_port or not self.liveness.healthy:
                 return suspended
             self.liveness.needs_full_check = True
-        return super().sentinel_check(deadline)
+        return self.check_liveness(deadline)
 
     def is_failure_urgent(self, error: HealthCheckError) -> bool:
         return error.refused
 
     def is_healthy(self) -> bool:
-        # A real monitor has to end the grace period.
-        return super().is_healthy() and not self.host.files.exists(self._marker(UNRESPONSIVE))
+        # Let the real monitor run while the instance is marked as unresponsive, because only the monitor clears that
+        # mark.
+        return self.is_service_healthy() and not self.host.files.exists(self._marker(UNRESPONSIVE))
 
     def check_deadline(self) -> Deadline:
         available = self.deadline.share(TIME_SHARE) if self.context.action == "monitor" else self.deadline
@@ -84,15 +103,21 @@ class StatelessService(Daemon):
     def after_stop(self, *, was_running: bool) -> None:
         self._withdraw_attribute()
 
-    def run_with_timeout(self, step: Callable[[], object]) -> None:
-        """Run *step* of a monitor. Interrupt it and raise OcfError(DEGRADED) well before Pacemaker's timeout."""
+    def run_with_timeout(self, step: Callable[[], T]) -> T:
+        """Return the result of a monitor's *step*. Raises OcfError(DEGRADED) well before Pacemaker's timeout."""
+        results: list[T] = []
+        timeout = max(0.05, self.deadline.remaining() * TIME_SHARE)
         try:
-            self.host.call_with_timeout(step, max(0.05, self.deadline.remaining() * TIME_SHARE))
+            self.host.call_with_timeout(lambda: results.append(step()), timeout)
         except TimeoutError as error:
             raise OcfError(DEGRADED, f"the monitor's further checks {error}") from None
+        return results[0]
 
     def note_answer(self) -> None:
-        """End the grace period, if one is running. The next monitor repeats what fails."""
+        """Record that the instance has answered, which ends the grace period before its restart.
+
+        If this fails, the next monitor tries again.
+        """
 
         def clear() -> None:
             self._write_unresponsive(None, "")
@@ -102,12 +127,12 @@ class StatelessService(Daemon):
         if self.host.files.exists(self._marker(UNRESPONSIVE)):
             self.processes.best_effort("recording that the service answers", clear)
 
-    def judge_unresponsive(self, problem: str, obstacle: str = "", *, answers: bool = False) -> OcfError:
+    def judge_unresponsive(self, problem: str, exemption: str = "", *, answers: bool = False) -> OcfError:
         """Record that a monitor got no answer, tell the peers, and return the monitor's result.
 
         Args:
             problem: Describes the failed check.
-            obstacle: Describes a back end that is already known to fail.
+            exemption: Describes a back end that is already known to fail.
             answers: The service gave a server error. It is not restarted, but its peers do not count it as working.
         """
         from quorate.agents.openstack.liveness import decide
@@ -116,22 +141,22 @@ class StatelessService(Daemon):
             return OcfError(ERR_GENERIC, suspended)
         since, start_error = self._read_unresponsive()
         peers: dict[str, bool] = {}
-
-        def investigate() -> None:
-            nonlocal obstacle
-            peers.update(self._exchange_with_peers())
-            obstacle = obstacle or self._backend_problem(deep=False) or self._outage()
-
         try:
-            self.run_with_timeout(investigate)
+            peers, exemption = self.run_with_timeout(lambda: self._investigate(exemption))
         except (OcfError, OSError) as error:
-            obstacle = obstacle or str(error)
-        obstacle = obstacle or ("it answers" if answers else "")
+            exemption = exemption or str(error)
+        if answers and not exemption:
+            exemption = "it answers"
         grace = self.params.seconds("unresponsive_timeout")
-        decision = decide(since, self.host.clock.monotonic(), grace=grace, obstacle=obstacle, peers=peers)
+        decision = decide(since, self.host.clock.monotonic(), grace=grace, exemption=exemption, peers=peers)
         self._write_unresponsive(decision.since, start_error)
-        reason = f"{decision.reason}; {problem}" if obstacle else f"{problem}. {decision.reason}"
+        reason = f"{decision.reason}; {problem}" if exemption else f"{problem}. {decision.reason}"
         return OcfError(ERR_GENERIC if decision.restart else DEGRADED, reason)
+
+    def _investigate(self, known_problem: str) -> tuple[dict[str, bool], str]:
+        """Return whether each running peer answers, and a description of a failed back end or "". Raises OcfError."""
+        peers = self._exchange_with_peers()
+        return peers, known_problem or self._backend_problem(deep=False) or self._outage()
 
     def _exchange_with_peers(self) -> dict[str, bool]:
         """Publish that this instance is unresponsive, and return whether each running peer answers. Raises OcfError."""
@@ -140,7 +165,7 @@ class StatelessService(Daemon):
         instance = self.context.instance
         node = self.context.node
         if not node:
-            # A manual call may run without a cluster.
+            # Assume no peers, because a manual call may run without a cluster.
             return {}
         self.host.attributes.set(UNRESPONSIVE_ATTRIBUTE.name(instance), "true")
         unresponsive = self.host.attributes.all(UNRESPONSIVE_ATTRIBUTE.name(instance))
@@ -151,7 +176,10 @@ class StatelessService(Daemon):
         return {peer: peer not in unresponsive for peer in running.out.split() if peer != node}
 
     def _outage(self) -> str:
-        """Ask the sentinel, which also sees a back end that accepts connections but does no work."""
+        """Ask the sentinel whether a back end is down.
+
+        It also detects one that accepts connections but does no work.
+        """
         from quorate.lib.ocf import sentinel_client
 
         reply, _, agent = sentinel_client.ask(self.host, f"outage {self.name}", RUN_DIR).partition(" ")

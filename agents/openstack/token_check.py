@@ -3,14 +3,14 @@
 Invariants:
     1. An instance is blamed only after a majority of the running instances has accepted a token that it rejects. No
        majority accepts a revoked token, one of another cloud, or one that is valid only for a single faulty instance.
-    2. That token is tried until this instance accepts it, or no majority can. Other tokens prove no recovery, because
-       this instance may have issued them.
+    2. That token is tried again until this instance accepts it, or until a majority no longer accepts it. Other tokens
+       prove no recovery, because this instance may have issued them.
     3. The peers are asked only after a rejection.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Collection, Mapping
 from enum import Enum, auto
 
 from quorate.lib.rc import DEGRADED, OcfError
@@ -23,52 +23,47 @@ class Answer(Enum):
 
 
 class TokenCheck:
-    """Remembers the rejected tokens between the readiness checks of one Keystone."""
+    """Remembers the rejected tokens between the readiness checks of one Keystone. There is no I/O here.
+
+    Attributes:
+        disputed: A token that this instance has rejected and a majority has accepted, or "".
+    """
 
     def __init__(self) -> None:
+        self.disputed = ""
         self._invalid: set[str] = set()
-        self._disputed = ""
         self._witnesses: list[str] = []
         self._turn = 0
 
-    def run(
-        self, tokens: Collection[str], accepts: Callable[[str], bool], ask_peers: Callable[[str], Mapping[str, Answer]]
-    ) -> bool:
-        """Return whether this instance accepts the next of *tokens*. Raises OcfError(DEGRADED) if it is at fault.
-
-        Args:
-            accepts: Validates a token on this instance.
-            ask_peers: Validates a token on each other running instance, and returns the answers by node.
-        """
+    def next_token(self, tokens: Collection[str]) -> str:
+        """Return each of the current *tokens* in turn, except those known to be invalid. Return "" if none is left."""
         self._invalid.intersection_update(tokens)
-        if self._disputed:
-            # This alone proves no recovery, because an instance whose clock is behind accepts any token in the end.
-            self._validate(self._disputed, accepts, ask_peers)
         candidates = sorted(set(tokens) - self._invalid)
         if not candidates:
-            return False
+            return ""
         self._turn += 1
-        return self._validate(candidates[self._turn % len(candidates)], accepts, ask_peers)
+        return candidates[self._turn % len(candidates)]
 
-    def _validate(
-        self, token: str, accepts: Callable[[str], bool], ask_peers: Callable[[str], Mapping[str, Answer]]
-    ) -> bool:
-        if accepts(token):
-            self._disputed = ""
-            return True
-        answers = ask_peers(token)
+    def record_acceptance(self) -> None:
+        """Record that this instance has accepted a token."""
+        self.disputed = ""
+
+    def record_rejection(self, token: str, answers: Mapping[str, Answer]) -> None:
+        """Compare this instance's rejection of *token* with the peers' *answers*, which are by node.
+
+        Raises OcfError(DEGRADED) if this instance is at fault.
+        """
         majority = (len(answers) + 1) // 2 + 1
         accepting = sorted(node for node, answer in answers.items() if answer is Answer.ACCEPTED)
         unknown = list(answers.values()).count(Answer.UNKNOWN)
         if len(accepting) >= majority:
-            self._disputed = token
+            self.disputed = token
             self._witnesses = accepting
         elif len(accepting) + unknown < majority:
-            self._disputed = ""
+            self.disputed = ""
             self._invalid.add(token)
-        if self._disputed:
+        if self.disputed:
             raise OcfError(
                 DEGRADED,
                 f"It rejects a token that {', '.join(self._witnesses)} accept: compare the clocks and the Fernet keys",
             )
-        return False

@@ -73,7 +73,7 @@ def _broker(text: str) -> Broker:
     login, _, location = text.rpartition("@")
     username, _, password = login.partition(":")
     host, port = split_port(location or "localhost")
-    # oslo.messaging uses this default with TLS too.
+    # oslo.messaging uses the default port 5672 with TLS too.
     port = port or "5672"
     if not (port.isascii() and port.isdecimal() and 0 < int(port[:6]) < 65536):
         raise ValueError("[DEFAULT] transport_url has an invalid port, or a password that is not URL-encoded")
@@ -121,7 +121,8 @@ def is_connected(host: Host, transport: Transport, pids: Iterable[int]) -> bool:
     sockets = {name for pid in pids for name in ownership.open_files(host, pid)}
     ports = tuple(b":%04X" % broker.port for broker in transport.brokers)
     for table in ("/proc/net/tcp", "/proc/net/tcp6"):
-        # See proc_net_tcp in the kernel's documentation. A host may have more connections than read() accepts.
+        # The format is in proc_net_tcp in the kernel's documentation. Use head(), because the table of a busy host may
+        # exceed the size limit of read().
         lines = host.files.head(table, 1 << 26).splitlines()[1:] if host.files.exists(table) else []
         for row in map(bytes.split, lines):
             if row[2].endswith(ports) and row[3] == _TCP_ESTABLISHED and f"socket:[{int(row[9])}]" in sockets:

@@ -11,7 +11,7 @@ from functools import cached_property
 
 from quorate.agents.openstack.endpoint import Endpoint
 from quorate.agents.openstack.oslo_service import service_command
-from quorate.agents.openstack.server import Server
+from quorate.agents.openstack.server import ApplicationServer
 from quorate.lib.ocf.advice import tolerate_at_start
 from quorate.lib.ocf.declare import Command
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, OcfError
@@ -19,25 +19,19 @@ from quorate.lib.system.addresses import ANY_IPV4, split_port, with_port
 from quorate.lib.system.process import BASE_PATH
 from quorate.lib.system.systemd import Unit
 
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from quorate.agents.openstack.server import Api
-
 HTTP_OPTIONS = ("http-socket", "http11-socket", "http", "https-socket", "https")
 
 
-class Uwsgi(Server):
+class Uwsgi(ApplicationServer):
     """uWSGI with an HTTP or HTTPS socket."""
 
-    service: Api
-
     def command(self) -> Command:
-        # By default, uWSGI reloads on SIGTERM instead of exiting.
+        # Make uWSGI exit on SIGTERM. By default, uWSGI reloads on that signal.
         return service_command(self.params, [*self._argv, "--die-on-term"])
 
     def endpoint(self) -> Endpoint:
         default = Endpoint(
-            bind="", port=self.params.number("port"), tls=False, authority="", path=self.service.health_path
+            bind="", port=self.params.number("port"), tls=False, authority="", path=self.application.health_path
         )
         endpoints = self._sockets(self._argv if self._command_is_known else self._unit_argv())
         return min(endpoints, key=lambda endpoint: endpoint.port != default.port, default=default)
@@ -56,53 +50,57 @@ class Uwsgi(Server):
         if self.host.user_id(user) is None:
             raise OcfError(ERR_INSTALLED, f"there is no user {user} on this host")
         if self.host.files.executable(self._script) and not self._packaged_argv and "ini" not in self.params.given:
-            # A guessed command line could lack TLS.
+            # Fail instead of guessing the command line, because a guessed one could start the API without TLS.
             reason = f"'{self._script} show-args' printed no uWSGI command: fix it, or set parameter ini or binary"
             raise OcfError(ERR_GENERIC, reason)
         if _value(self._argv, "--ini") == self.params.text("ini"):
             self.params.require_files(self.host.files, "ini")
-        # The socket may be in a file that the ini file includes.
-        tolerate_at_start(self.service.context, self._validate_socket)
+        # A missing HTTP socket only causes a warning, because the socket may be set in a file that the ini file
+        # includes.
+        tolerate_at_start(self.context, self._validate_socket)
 
     def _validate_socket(self) -> None:
         if not self._sockets(self._argv):
             raise OcfError(ERR_ARGS, "uWSGI behind a proxy is not supported without an http-socket on a TCP port")
         if self.endpoint().tls:
             return
-        directory = f"/etc/{self.service.project}/ssl"
+        directory = f"/etc/{self.application.project}/ssl"
         fix = f"{self.params.text('user')} must be able to read {directory}/private/*.pem and public/*.crt"
-        if self.service.health.requires_tls():
+        if self.health.requires_tls():
             raise OcfError(ERR_ARGS, f"TLS is required, but uWSGI would serve plain HTTP: {fix}")
         if self.params.text("tls") != "false" and self._may_contain_key(f"{directory}/private"):
             problem = "A TLS key is installed, but uWSGI serves plain HTTP"
-            self.service.context.advise(problem, f"{fix}; or set tls=false")
+            self.context.advise(problem, f"{fix}; or set tls=false")
 
     @cached_property
     def _command_is_known(self) -> bool:
         """False if a unit runs something other than Debian's init script with its usual environment."""
-        if not self.service.uses_systemd() or self.params.given.keys() & {"binary", "ini"}:
+        if not self.processes.uses_systemd() or self.params.given.keys() & {"binary", "ini"}:
             return True
         properties = ("ExecStart", "Environment", "EnvironmentFiles")
         try:
-            unit = Unit(self.host, self.service.processes.unit).show(self.service.deadline.share(0.2), *properties)
+            unit = Unit(self.host, self.processes.unit).show(self.context.deadline.share(0.2), *properties)
         except OcfError:
             return False
         customised = "UWSGI_" in unit["Environment"] or unit["EnvironmentFiles"].startswith("/etc/")
         return bool(self._packaged_argv) and f"{self._script} " in unit["ExecStart"] and not customised
 
     def _unit_argv(self) -> list[str]:
-        """Return the unit's own command line, or nothing. A start needs its address if a proxy has the same port."""
+        """Return the command line of the systemd unit, or nothing.
+
+        A start needs the listening address from that command line if a proxy uses the same port.
+        """
         try:
-            unit = Unit(self.host, self.service.processes.unit).show(self.service.deadline.share(0.2), "ExecStart")
+            unit = Unit(self.host, self.processes.unit).show(self.context.deadline.share(0.2), "ExecStart")
         except OcfError:
             return []
         argv = unit["ExecStart"].partition("argv[]=")[2].partition(" ; ")[0].replace("--ini=", "--ini ").split()
-        # uWSGI also takes its ini file without the option.
+        # uWSGI also accepts the path of its ini file as a plain argument, without the option --ini.
         return [*argv, "--ini", next((word for word in argv if word.endswith(".ini")), "")]
 
     @property
     def _script(self) -> str:
-        return f"/etc/init.d/{self.service.default_unit}"
+        return f"/etc/init.d/{self.application.default_unit}"
 
     @cached_property
     def _packaged_argv(self) -> list[str]:
@@ -110,10 +108,10 @@ class Uwsgi(Server):
         if not self.host.files.executable(self._script):
             return []
         try:
-            # Not as root: the script searches directories that the service's account controls.
+            # Do not run the init script as root, because it searches directories that the service's account controls.
             result = self.host.run(
                 [self._script, "show-args"],
-                timeout=self.service.deadline.share(0.3).remaining(),
+                timeout=self.context.deadline.share(0.3).remaining(),
                 user=self.params.text("user"),
                 env={"PATH": BASE_PATH, "SYSTEMCTL_SKIP_REDIRECT": "1"},
             )
@@ -130,8 +128,8 @@ class Uwsgi(Server):
         argv[0] = given.get("binary", argv[0])
         if "ini" in given and _value(argv, "--ini"):
             argv[argv.index("--ini") + 1] = given["ini"]
-        at = next((at for at, word in enumerate(argv[:-1], 1) if word[2:] in HTTP_OPTIONS), 0)
-        if at:
+        at = _socket_index(argv)
+        if at is not None:
             socket, comma, certificate = argv[at].partition(",")
             address, port = split_port(socket)
             port = given.get("port", port)
@@ -139,14 +137,15 @@ class Uwsgi(Server):
                 argv[at] = with_port(given.get("bind", address), int(port)) + comma + certificate
                 without = argv[: at - 1] + argv[at + 1 :]
                 if any(endpoint.port == int(port) for endpoint in self._sockets(["--ini", _value(argv, "--ini")])):
-                    # The ini file opens this port itself, possibly with TLS.
+                    # Omit the socket from the command line, because the ini file opens this port itself, possibly with
+                    # TLS.
                     return without
         return argv
 
     def _default_argv(self) -> list[str]:
-        directory = f"/etc/{self.service.project}/ssl"
+        directory = f"/etc/{self.application.project}/ssl"
         identity = [self._first_file(f"{directory}/public", ".crt"), self._first_file(f"{directory}/private", ".pem")]
-        socket = with_port(ANY_IPV4, self.service.port)
+        socket = with_port(ANY_IPV4, self.application.port)
         listen = ["--https-socket", ",".join([socket, *identity])] if all(identity) else ["--http-socket", socket]
         return [self.params.text("binary"), *listen, "--ini", self.params.text("ini")]
 
@@ -154,7 +153,8 @@ class Uwsgi(Server):
         try:
             return any(name.lower().endswith((".pem", ".key")) for name in self.host.files.listdir(directory))
         except OSError:
-            # For example, only root can read it.
+            # If the directory exists but cannot be listed, for example because only root can read it, assume that it
+            # has a key.
             return self.host.files.exists(directory)
 
     def _first_file(self, directory: str, suffix: str) -> str:
@@ -187,10 +187,18 @@ class Uwsgi(Server):
                         port=int(port),
                         tls="https" in name,
                         authority="",
-                        path=self.service.health_path,
+                        path=self.application.health_path,
                     )
                 )
         return endpoints
+
+
+def _socket_index(argv: list[str]) -> int | None:
+    """Return the index of the value of the first option that opens an HTTP or HTTPS socket, if there is one."""
+    for index, word in enumerate(argv[:-1]):
+        if word[2:] in HTTP_OPTIONS:
+            return index + 1
+    return None
 
 
 def _value(argv: list[str], option: str) -> str:

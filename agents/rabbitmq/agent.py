@@ -8,9 +8,9 @@ from __future__ import annotations
 from quorate.agents.common.clustered import Clustered, Diverged
 from quorate.agents.common.filtered import PACKET_FILTER_SOURCES, packet_filter_parameter
 from quorate.agents.common.state import StateStore
+from quorate.agents.rabbitmq.endpoints import local_endpoint
 from quorate.agents.rabbitmq.parameters import PARAMETERS
-from quorate.agents.rabbitmq.server.endpoints import local_endpoint
-from quorate.agents.rabbitmq.state import RUN, NodeState
+from quorate.agents.rabbitmq.state import RUN, BrokerState
 from quorate.lib.ocf.declare import Action, UnitOverride
 from quorate.lib.probes.tcp import HealthCheckError, amqp_start
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, SUCCESS, OcfError, Rc
@@ -21,10 +21,10 @@ if TYPE_CHECKING:
     from quorate.agents.common.membership import Membership
     from quorate.agents.common.packet_filter.rules import PortGuard
     from quorate.agents.common.rebuild import Replica
-    from quorate.agents.rabbitmq.checks.amqp_check import ReadinessCheck
+    from quorate.agents.rabbitmq.checks.amqp_check import BrokerReadiness
     from quorate.agents.rabbitmq.server.broker import Broker
     from quorate.agents.rabbitmq.server.cluster_status import Status
-    from quorate.lib.ocf.agent import Context
+    from quorate.lib.ocf.agent import ActionContext
     from quorate.lib.ocf.declare import Command
     from quorate.lib.ocf.params import Params
     from quorate.lib.system.deadline import Deadline
@@ -64,7 +64,8 @@ class RabbitMQ(Clustered):
         # The interval is the same with a sentinel, because this monitor measures how long a broker has been paused.
         Action("monitor", 20, interval=10, depth=0, watched_interval=10),
         # Pacemaker runs a resource's operations one at a time. It restarts the broker if a first monitor has no result
-        # within its timeout plus cluster-delay (60 s), including time spent queued. So these two add up to 60 s.
+        # within its timeout plus cluster-delay (60 s), including time spent queued. So the timeouts of the depth-10 and
+        # depth-20 monitors add up to 60 s.
         Action("monitor", 25, interval=60, depth=10),
         Action("monitor", 35, interval=300, depth=20),
         Action("reload-agent", 60),
@@ -87,34 +88,34 @@ class RabbitMQ(Clustered):
             "RABBITMQ_USE_LONGNAME",
         ),
     )
-    # RabbitMQ logs a warning for every abandoned handshake, but not for a bare TCP connection.
+    # Send the AMQP handshake only at every tenth check. RabbitMQ logs a warning for every abandoned handshake, but not
+    # for a bare TCP connection.
     full_check_every = 10
     ignores_empty_connections = True
     readiness_interval = 1.0
 
-    def __init__(self, context: Context, params: Params) -> None:
+    def __init__(self, context: ActionContext, params: Params) -> None:
         super().__init__(context, params)
         self._store = StateStore(context)
-        self.state = NodeState(self.host, context.instance, params.text("home"))
+        self.state = BrokerState(self.host, context.instance, params.text("home"))
         self._broker: Broker | None = None
         self._endpoint: tuple[str, int] | None = None
         self._inspected: Status = {}
-        self._readiness: ReadinessCheck | None = None
+        self._readiness: BrokerReadiness | None = None
 
     @property
     def broker(self) -> Broker:
         if self._broker is None:
             from quorate.agents.rabbitmq.server.broker import Broker
 
-            self._broker = Broker(self.context, self.params, self.state, node=self.node, deadline=lambda: self.deadline)
+            self._broker = Broker(self.context, self.params, self.state, self.may_change)
         return self._broker
 
-    def validate(self) -> None:
+    def validate_service(self) -> None:
         from quorate.agents.rabbitmq.server.broker import ENV_TIMEOUT
         from quorate.agents.rabbitmq.server.layout import require_supported
         from quorate.lib.ocf.advice import advise_if_readable
 
-        super().validate()
         if not self.host.files.executable(self.params.text("ctl")):
             raise OcfError(ERR_INSTALLED, f"{self.params.text('ctl')} is not installed on this host (parameter ctl)")
         cookie = f"{self.params.text('home')}/.erlang.cookie"
@@ -122,7 +123,8 @@ class RabbitMQ(Clustered):
             raise OcfError(ERR_ARGS, f"{cookie} does not exist: install the same cookie on all nodes (parameter home)")
         require_supported(self.host, self.params, self.address_for_peers(), self.deadline.at_most(ENV_TIMEOUT))
         advise_if_readable(self.context, self.params.text("credentials_file"))
-        # A problem with this file must not prevent a broker that has data from starting.
+        # Check credentials_file only in validate-all. A problem with that file must not prevent a broker that has data
+        # from starting.
         if self.context.action == "validate-all" and (path := self.params.text("credentials_file")):
             from quorate.agents.rabbitmq.checks.amqp_check import read_login
 
@@ -136,7 +138,8 @@ class RabbitMQ(Clustered):
         accounts = self.root_and(self.params.text("user"))
         return [
             PortGuard(self.params.number("distribution_port"), members=members, clients=accounts, servers=accounts),
-            # Other Erlang programs share epmd, and any of them may have started it.
+            # Restrict these ports by host only, not by account. Other Erlang programs share epmd, and any of them may
+            # have started it.
             *(PortGuard(port, members=members) for port in (EPMD_PORT, *CLI_PORTS)),
         ]
 
@@ -148,13 +151,13 @@ class RabbitMQ(Clustered):
     def prepare(self) -> None:
         self.host.files.make_dir("/run/rabbitmq", 0o755, self.params.text("user"))
 
-    def written_directories(self) -> list[str]:
-        return [self.broker.env().directory, self.params.text("home"), *super().written_directories()]
+    def extra_directories(self) -> list[str]:
+        return [self.broker.env().directory, self.params.text("home")]
 
     def launch(self) -> None:
         from quorate.agents.rabbitmq.client_wait import defer_start
         from quorate.agents.rabbitmq.election import StartAction
-        from quorate.agents.rabbitmq.start import Start
+        from quorate.agents.rabbitmq.start import BrokerStart
 
         self.state.clear_monitor_markers()
         try:
@@ -162,23 +165,24 @@ class RabbitMQ(Clustered):
             self.broker.pin_configured_env()
             data = self.broker.data_directory()
             data.require_no_other_database(self.params.text("home"), self.broker.last_database())
-            # An existing cluster has its policy, and checking it slows the start. But a database that this version has
-            # not configured yet may lack the policy, or have it at priority 0.
+            # Normally skip the check of the mirroring policy in an existing cluster, because the check slows the start.
+            # But a database that this version has not configured yet may lack the policy, or have it at priority 0.
             policy_unchecked = data.has_data() and not self.state.policy_applied.exists()
-            start = Start(self.broker, self.startup)
+            start = BrokerStart(self.broker, self)
             action = start.run()
             if start.still_booting:
                 self.log.info("start: the broker is still restoring its queue replicas; the monitor takes over")
                 self.state.background_boot.write(f"{self.host.clock.time():.3f}")
                 self._store.clear_disconnection()
                 self.mark_publish_pending()
-                # Peers check this state over TCP, and take the broker for paused. They would trust "data" blindly.
+                # Publish "run" although the broker is still booting. Peers verify the state "run" over TCP, and so
+                # treat the booting broker as paused. They would not verify the state "data".
                 self.state.publish(RUN)
                 return
             self._configure(with_policies=action is StartAction.FORM or policy_unchecked)
             self.on_running()
         except Exception:
-            # The peers must not wait for this node: Pacemaker retries its start only after theirs have returned.
+            # The peers must not wait for this node: Pacemaker retries this start only after the peers' starts return.
             self._store.clear()
             raise
 
@@ -188,12 +192,12 @@ class RabbitMQ(Clustered):
         self.broker.record_database()
         self.broker.try_synchronise_membership()
         self.state.publish(RUN)
-        # A start that returned during the boot has left this copy.
+        # If the start returned during the boot, its copy of the feature flags file still exists.
         if self.state.feature_flags.exists():
             self.broker.data_directory().sync_feature_flags(self.state.feature_flags)
 
     def reload(self) -> None:
-        # Without the cache, the next depth-20 monitor retries whatever cannot be applied now.
+        # Delete the cached status, so that the next depth-20 monitor retries any setting that this reload cannot apply.
         self.state.status_cache.remove()
         self._configure(with_policies=True)
         # Learn the names of new peers, and drop the records of removed ones.
@@ -207,7 +211,7 @@ class RabbitMQ(Clustered):
         from quorate.agents.rabbitmq.queues import policies
 
         try:
-            problems = policies.apply(self.broker, self.may_change) if with_policies else []
+            problems = policies.apply(self.broker) if with_policies else []
             for problem in problems:
                 self.log.warning(f"{self.context.action}: {problem}")
             self.state.policy_applied.write()
@@ -235,10 +239,10 @@ class RabbitMQ(Clustered):
         from quorate.lib.ocf.readiness import require_module
 
         require_module(self.readiness_module())
-        from quorate.agents.rabbitmq.checks.amqp_check import ReadinessCheck
+        from quorate.agents.rabbitmq.checks.amqp_check import BrokerReadiness
 
         if self._readiness is None:
-            self._readiness = ReadinessCheck(self.broker, self.may_change, self.gauges, self.processes.main)
+            self._readiness = BrokerReadiness(self.broker, self.gauges, self.processes)
         try:
             self._readiness.run(deadline)
         except HealthCheckError as error:
@@ -254,14 +258,14 @@ class RabbitMQ(Clustered):
         from quorate.lib.ocf.readiness import Unverified
 
         try:
-            self._check_health(self.check_deadline())
+            self.run_health_check(self.check_deadline())
         except HealthCheckError as error:
             from quorate.agents.rabbitmq.monitor import explain_refusal, judge_boot
 
             raise judge_boot(self.broker) or explain_refusal(self.broker, error, ask=True) from None
         unverified = None
         try:
-            super().inspect()
+            self.inspect_readiness()
         except Unverified as error:
             unverified = error
         finally:
@@ -312,12 +316,15 @@ class RabbitMQ(Clustered):
     def missing_safeguard(self) -> str:
         from quorate.agents.rabbitmq.server import erlang
 
-        if problem := super().missing_safeguard():
+        if problem := self.filter_problem():
             return problem
         return erlang.injection_problem(self.broker.control()) if self.params.flag("inject_code") else ""
 
     def unreplicated_queues(self) -> str:
-        """Describe the queues that have too few replicas. To save CPU time, only the first running broker does."""
+        """Describe the queues that have too few replicas.
+
+        To save CPU time, only the running broker whose name sorts first lists the queues. The others return "".
+        """
         from quorate.agents.rabbitmq.queues.queue_check import unreplicated_queues
         from quorate.agents.rabbitmq.server.cluster_status import string_list
 
@@ -333,12 +340,12 @@ class RabbitMQ(Clustered):
         require_module(self.readiness_module())
         from quorate.agents.rabbitmq.engine import BrokerEngine
 
-        return BrokerEngine(self.broker, is_blocked=lambda: bool(self.gauges.get("rabbitmq_alarm")))
+        return BrokerEngine(self.broker, self.gauges)
 
     def remaining_cause(self) -> str:
         from quorate.agents.rabbitmq.checks.disk_limit import expected_disk_alarm
 
-        return expected_disk_alarm(self.broker) or super().remaining_cause()
+        return expected_disk_alarm(self.broker)
 
     def data_path(self) -> str:
         return self.broker.env().directory
@@ -349,7 +356,7 @@ class RabbitMQ(Clustered):
         from quorate.agents.rabbitmq.client_wait import record_stop
 
         # Clear the node state first, so that brokers that stop together do not wait for each other.
-        super().before_stop()
+        self.clear_published_state()
         main = self.processes.main()
         record_stop(self.broker, has_failed=main is None or main.stopped or self.state.failed.exists())
         # A minority broker must stop at once: whatever it confirms now is lost when it rejoins.
@@ -374,7 +381,8 @@ class RabbitMQ(Clustered):
     # --- monitor
 
     def listens_on(self) -> tuple[str, int]:
-        # In any other action, the broker may open its listeners meanwhile.
+        # Reuse the endpoint only in a recurring monitor. During any other action, the broker may still open its
+        # listeners.
         if self._endpoint is None or not self.context.recurring:
             self._endpoint = local_endpoint(self.context, self.params)
         return self._endpoint
@@ -383,23 +391,24 @@ class RabbitMQ(Clustered):
         amqp_start(self.host, self.listens_on(), deadline)
 
     def diagnose(self, error: HealthCheckError) -> OcfError:
-        diagnosis = super().diagnose(error)
+        diagnosis = self.default_diagnosis(error)
         if diagnosis.rc == DEGRADED and self.context.probe:
-            # Makes the next successful monitor publish that the broker is running.
+            # Record a disconnection, so that the next successful monitor publishes that the broker is running.
             self._store.track_disconnection()
         return diagnosis
 
     def sentinel_check(self, deadline: Deadline) -> str:
-        problem = super().sentinel_check(deadline)
+        problem = self.check_liveness(deadline)
         if deadline.passed():
-            # A paused broker would have refused the connection at once, and there is no time for another check.
+            # The check has timed out, so the broker is not paused: a paused broker refuses a connection at once. There
+            # is also no time left for another check.
             return problem
         return "" if problem and self.broker.is_paused() else problem
 
-    def is_healthy(self) -> bool:
+    def needs_monitor(self) -> bool:
         # A real monitor has to run to clear these markers.
         pending = self.state.last_write.exists() or self.state.failed.exists()
-        return super().is_healthy() and not pending and not self._may_be_separate()
+        return pending or self._may_be_separate()
 
     def _may_be_separate(self) -> bool:
         return self.state.lists_minority(len(self.params.text("peers").split()))
@@ -409,8 +418,9 @@ class RabbitMQ(Clustered):
             # Probes precede all starts, so a removed node learns of its removal even if no other broker may start.
             self.broker.try_synchronise_membership()
         try:
-            rc = super().monitor(depth)
-            # The deep monitors always check this, but run less often.
+            rc = self.monitor_member(depth)
+            # Check for a partition in the depth-0 monitor too. The deep monitors always check for one, but run less
+            # often.
             if rc == SUCCESS and depth < 10 and self._may_be_separate():
                 from quorate.agents.rabbitmq.checks.partitions import fail_if_separate
 
@@ -430,7 +440,7 @@ class RabbitMQ(Clustered):
                 self.state.closed.remove()
                 self._store.mark_connected(RUN)
                 self.log.info(f"monitor: broker resumed after being paused for {paused_for:.0f} s")
-                repair_mirrors_after_pause(self.broker, self.may_change)
+                repair_mirrors_after_pause(self.broker)
         return rc
 
     def _handle_failure(self, error: OcfError) -> OcfError:
@@ -441,7 +451,8 @@ class RabbitMQ(Clustered):
         if error.rc == DEGRADED:
             self._clear_failed()
             if isinstance(error, Drained):
-                # It is still a member, so its database stays current.
+                # Do not save a last write time for a drained broker. It is still a member, so its database stays
+                # current.
                 return error
         elif self.context.recurring:
             # Publish before touching the data directory: a hung disk may be the cause of the failure.
@@ -449,8 +460,9 @@ class RabbitMQ(Clustered):
                 self.state.publish_failed()
             except (OSError, OcfError) as publish_error:
                 self.log.warning(f"monitor: cannot publish the failed state: {publish_error}")
-        # An isolated broker may write again much later, when its peers return, and would then appear to be newest.
-        # The drawback is that a broker that resumes and dies before the next monitor appears older than it is.
+        # Save the time of the last write now. An isolated broker may write again much later, when its peers return, and
+        # would then appear to be newest. The drawback is that a broker that resumes and dies before the next monitor
+        # appears older than it is.
         self.broker.record_last_write()
         return error
 
@@ -458,7 +470,7 @@ class RabbitMQ(Clustered):
         try:
             self.state.clear_failed()
         except OcfError as error:
-            # The next monitor retries.
+            # The next monitor tries again.
             self.log.warning(f"monitor: {error.reason}")
 
     def deep_check(self) -> None:
@@ -468,17 +480,11 @@ class RabbitMQ(Clustered):
 
         preload(self.readiness_module())
         record_connections(self.broker)
-        # The broker serves, even if these checks end as degraded.
+        # The broker serves clients, so clear the markers of the last election even if the deep checks find a problem.
         self.state.clear_election_markers()
         self.deadline = self.deadline.share(TIME_SHARE)
         self.broker.try_synchronise_membership()
-        monitor = DeepMonitor(
-            self.broker,
-            explain_timeout=self.processes.explain_timeout,
-            check_readiness=self.check_readiness,
-            may_change=self.may_change,
-            skipped_changes=self.skipped_changes,
-        )
+        monitor = DeepMonitor(self.broker, processes=self.processes, check_readiness=self.check_readiness)
         try:
             monitor.run()
         finally:

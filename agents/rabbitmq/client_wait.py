@@ -8,7 +8,7 @@ Invariants:
     1. A start is deferred only if a majority of the configured brokers serves without this one.
     2. The wait ends at most ``client_wait`` after the stop, by the monotonic clock.
     3. The number of deferred starts is limited too. Pacemaker retries at once if this node's clock is wrong.
-    4. Missing evidence defers nothing.
+    4. If any of this information is missing, the start is not deferred.
 """
 
 from __future__ import annotations
@@ -23,9 +23,10 @@ from quorate.lib.system.port_block import ESTABLISHED, read_tables
 if TYPE_CHECKING:
     from quorate.agents.rabbitmq.server.broker import Broker
 
-# Fewer clients than this have moved before a restarted broker begins to copy the queues.
+# With fewer clients than this, all clients have moved before a restarted broker begins to copy the queues.
 MIN_CONNECTIONS = 400
-# About 650 connections needed 31 s, and 1664 needed 60 s, while their broker stayed away.
+# Seconds to wait for each connection of the failed broker. In measurements with that broker stopped, about 650
+# connections needed 31 s to move, and 1664 needed 60 s.
 SECONDS_PER_CONNECTION = 0.05
 # Seconds until the next start, which checks again that the cluster can do without this broker.
 RECHECK_INTERVAL = 5
@@ -55,7 +56,7 @@ def defer_start(broker: Broker) -> None:
     """Raise StartDeferred if the clients need more time. Otherwise end the wait."""
     if not broker.state.client_wait.exists():
         return
-    # The deep monitor imports this module too, and needs no XML.
+    # Import this late, because it loads an XML parser, which the deep monitor that also uses this module does not need.
     from quorate.lib.ocf.backoff import StartDeferred, remove_delay  # noqa: PLC0415
 
     try:
@@ -66,7 +67,8 @@ def defer_start(broker: Broker) -> None:
     if reason:
         raise StartDeferred(reason, RECHECK_INTERVAL)
     broker.state.client_wait.remove()
-    # If this node's clock is ahead, the last delay could otherwise begin during the boot.
+    # Remove the start delay from the CIB. If this node's clock is ahead, that delay could otherwise take effect while
+    # the broker boots.
     with suppress(OSError):
         remove_delay(broker.context)
 
@@ -78,7 +80,7 @@ def _continue_wait(broker: Broker) -> str:
     remaining = stopped_at + length - broker.host.clock.monotonic()
     if remaining < RECHECK_INTERVAL or deferred >= length / RECHECK_INTERVAL:
         return ""
-    # Nothing would retry a manual start, which has no node id.
+    # Do not defer a manual start, because nothing would retry it. A manual start has no node id.
     if not broker.context.node_id or 2 * len(broker.serving_peers()) <= len(broker.peers()):
         return ""
     broker.state.client_wait.write(f"{connections} {stopped_at} {deferred + 1}")

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 Candidates = Mapping[str, Candidate]
 
-# Seconds for the node that has won UNPAUSE to load its tables, if another node could boot in its place.
+# Seconds that the node elected for UNPAUSE gets to load its tables, before it lets another node try instead.
 UNPAUSE_TURN = 45.0
 
 
@@ -30,22 +30,30 @@ class StartAction(StrEnum):
     WAIT = "wait"
     # Create a new, empty cluster.
     FORM = "form"
-    # Join the cluster of Decision.peers as an empty node.
+    # Join the cluster of BootDecision.peers as an empty node.
     JOIN = "join"
-    # Move the database aside, then join Decision.peers.
+    # Move the database aside, then join BootDecision.peers.
     JOIN_AS_NEW = "join-as-new"
     # Boot with the existing database. RabbitMQ reconnects to its peers, or waits for the one that stopped last.
     REJOIN = "rejoin"
     # Boot first, without waiting for any peer.
     FORCE_BOOT = "force-boot"
-    # Remove Decision.peers from the cluster, then boot first.
+    # Remove BootDecision.peers from the cluster, then boot first.
     FORGET_ABSENT = "forget-absent"
     # Boot before the other stopped nodes, to give a paused broker its majority back.
     UNPAUSE = "unpause"
 
 
+# Actions that only one node may take at a time.
+EXCLUSIVE = (StartAction.FORCE_BOOT, StartAction.FORGET_ABSENT, StartAction.UNPAUSE)
+# Actions that boot an existing database, either with its own tables or with a peer's.
+USES_OWN_TABLES = (StartAction.FORCE_BOOT, StartAction.FORGET_ABSENT)
+USES_PEER_TABLES = (StartAction.REJOIN, StartAction.UNPAUSE)
+JOINS = (StartAction.JOIN, StartAction.JOIN_AS_NEW)
+
+
 @dataclass(frozen=True)
-class Decision:
+class BootDecision:
     """An action, the reason to log for it, and the peers that it applies to."""
 
     action: StartAction
@@ -56,11 +64,11 @@ class Decision:
         return f"{self.action}: {self.reason}"
 
 
-def wait(reason: str) -> Decision:
-    return Decision(StartAction.WAIT, reason)
+def wait(reason: str) -> BootDecision:
+    return BootDecision(StartAction.WAIT, reason)
 
 
-def decide(me: str, peers: tuple[str, ...], statuses: States, *, fresh: bool, quorate: bool) -> Decision:
+def decide(me: str, peers: tuple[str, ...], statuses: States, *, fresh: bool, quorate: bool) -> BootDecision:
     """Choose between forming, joining and rejoining. After an outage, the ``elect_*`` rules refine REJOIN.
 
     Invariants:
@@ -74,9 +82,9 @@ def decide(me: str, peers: tuple[str, ...], statuses: States, *, fresh: bool, qu
     if not fresh:
         if bootstrapping := others_with(FORM):
             return wait(f"{bootstrapping[0]} is bootstrapping the cluster")
-        return Decision(StartAction.REJOIN, "this node is a member and has a database")
+        return BootDecision(StartAction.REJOIN, "this node is a member and has a database")
     if running := others_with(RUN):
-        return Decision(StartAction.JOIN, f"the cluster is running on {', '.join(running)}", running)
+        return BootDecision(StartAction.JOIN, f"the cluster is running on {', '.join(running)}", running)
     if not quorate:
         return wait("this partition has no quorum")
     for status, reason in (
@@ -91,10 +99,10 @@ def decide(me: str, peers: tuple[str, ...], statuses: States, *, fresh: bool, qu
         return wait(f"no state published yet by {', '.join(missing)}")
     if peers[0] != me:
         return wait(f"{peers[0]} will form the cluster")
-    return Decision(StartAction.FORM, "all nodes are empty and this is the first peer")
+    return BootDecision(StartAction.FORM, "all nodes are empty and this is the first peer")
 
 
-def decide_after_removal(members: tuple[str, ...], statuses: States) -> Decision:
+def decide_after_removal(members: tuple[str, ...], statuses: States) -> BootDecision:
     """Decide for a node that was removed from the cluster, which now consists of *members*.
 
     Invariant: it never boots with its old database, and joins only when a majority of the members is running. Quorum
@@ -103,11 +111,11 @@ def decide_after_removal(members: tuple[str, ...], statuses: States) -> Decision
     running = tuple(node for node in members if statuses.get(node) == RUN)
     if 2 * len(running) > len(members):
         reason = f"this node was removed from the cluster running on {', '.join(running)}"
-        return Decision(StartAction.JOIN_AS_NEW, reason, running)
+        return BootDecision(StartAction.JOIN_AS_NEW, reason, running)
     return wait("this node was removed from the cluster and needs a running majority to join")
 
 
-def elect_after_outage(me: str, peers: tuple[str, ...], states: States) -> Decision:
+def elect_after_outage(me: str, peers: tuple[str, ...], states: States) -> BootDecision:
     """Elect the node that boots first when no broker is running and no absent peer was given up.
 
     The winner needs ``force_boot``: even the last broker to stop waits for peers that it never saw leave.
@@ -119,33 +127,33 @@ def elect_after_outage(me: str, peers: tuple[str, ...], states: States) -> Decis
     candidates = _candidates(states)
     for node, value in states.items():
         if value == RUN or (node in candidates and not candidates[node].last_write):
-            return Decision(StartAction.REJOIN, f"{node} can provide the Mnesia tables")
+            return BootDecision(StartAction.REJOIN, f"{node} can provide the Mnesia tables")
     last = _stopped_last([node for node in peers if node in candidates], peers, candidates)
     if me not in last:
         return wait(f"{', '.join(last)} stopped later and must boot first")
     others = frozenset(peers) - {me}
     saw_me_stop = {node for node, candidate in candidates.items() if me in candidate.stopped_earlier}
     if others and others <= candidates[me].stopped_earlier and not others & saw_me_stop:
-        return Decision(StartAction.FORCE_BOOT, "this broker stopped last")
+        return BootDecision(StartAction.FORCE_BOOT, "this broker stopped last")
     # An absent node is known to be outdated only if a majority saw it stop.
     outdated = frozenset(peers).intersection(*[candidates[node].stopped_earlier for node in last])
     absent = others - states.keys() - (outdated if 2 * len(last) > len(peers) else frozenset())
     if absent:
-        return Decision(StartAction.REJOIN, f"absent peers may have newer data: {', '.join(sorted(absent))}")
+        return BootDecision(StartAction.REJOIN, f"absent peers may have newer data: {', '.join(sorted(absent))}")
     if not any(candidates[node].stopped_earlier for node in last):
-        return Decision(StartAction.REJOIN, "all brokers stopped at the same time")
+        return BootDecision(StartAction.REJOIN, "all brokers stopped at the same time")
     newest = _written_last(last, peers, candidates)
     if newest != me:
         return wait(f"{newest} has the newest data and must boot first")
-    return Decision(StartAction.FORCE_BOOT, "this node has the newest data and some peers are outdated")
+    return BootDecision(StartAction.FORCE_BOOT, "this node has the newest data and some peers are outdated")
 
 
-def elect_without_absent(me: str, peers: tuple[str, ...], states: States) -> Decision:
+def elect_without_absent(me: str, peers: tuple[str, ...], states: States) -> BootDecision:
     """Elect the node that removes the given-up peers and boots first. Requires quorum and no running broker.
 
     Invariants:
         At most one node gets FORGET_ABSENT: the one with the newest data among the present nodes.
-        All present candidates must agree on who was given up. One that still waits may have a booting broker.
+        All present candidates must agree on who was given up. A node that still waits may have a booting broker.
     """
     candidates = _candidates(states)
     given_up = candidates[me].given_up
@@ -158,10 +166,10 @@ def elect_without_absent(me: str, peers: tuple[str, ...], states: States) -> Dec
     newest = _written_last(_stopped_last(with_data, peers, candidates), peers, candidates)
     if newest != me:
         return wait(f"{newest} has the newest data and must boot first")
-    return Decision(StartAction.FORGET_ABSENT, "this node has the newest available data", tuple(sorted(given_up)))
+    return BootDecision(StartAction.FORGET_ABSENT, "this node has the newest available data", tuple(sorted(given_up)))
 
 
-def elect_to_unpause(me: str, peers: tuple[str, ...], states: States) -> Decision:
+def elect_to_unpause(me: str, peers: tuple[str, ...], states: States) -> BootDecision:
     """Elect the node that boots when a broker is paused and none is running.
 
     A paused broker resumes by booting again. If all members booted together, Mnesia could pick outdated tables and
@@ -174,7 +182,7 @@ def elect_to_unpause(me: str, peers: tuple[str, ...], states: States) -> Decisio
     paused = [node for node in peers if states.get(node) == PAUSED]
     candidates = _candidates(states)
     if 2 * (len(paused) + 1) <= len(peers) or not all(candidate.last_write for candidate in candidates.values()):
-        return Decision(StartAction.REJOIN, f"{paused[0]} can provide the Mnesia tables")
+        return BootDecision(StartAction.REJOIN, f"{paused[0]} can provide the Mnesia tables")
     present = [node for node in peers if node in candidates]
     if newer := [node for node in present if candidates[node].stopped_earlier.intersection(paused)]:
         # The paused broker's monitor will fail after pause_timeout. Then elect_after_outage applies.
@@ -182,11 +190,11 @@ def elect_to_unpause(me: str, peers: tuple[str, ...], states: States) -> Decisio
     last = _stopped_last(present, peers, candidates)
     first = next((node for node in present if node not in last), present[0])
     if first == me:
-        return Decision(StartAction.UNPAUSE, f"{paused[0]} is paused and will resume when this node boots")
+        return BootDecision(StartAction.UNPAUSE, f"{paused[0]} is paused and will resume when this node boots")
     return wait(f"{paused[0]} is paused and will resume when {first} boots")
 
 
-def review_unpause(me: str, peers: tuple[str, ...], states: States, elapsed: float, *, gave_way: bool) -> Decision:
+def review_unpause(me: str, peers: tuple[str, ...], states: States, elapsed: float, *, gave_way: bool) -> BootDecision:
     """Decide for the winner of UNPAUSE, whose broker still has no tables *elapsed* seconds after it was spawned.
 
     UNPAUSE keeps the other nodes waiting, and REJOIN lets them boot too. With WAIT, this node gives way: it must end
@@ -199,12 +207,12 @@ def review_unpause(me: str, peers: tuple[str, ...], states: States, elapsed: flo
     """
     others = {node: value for node, value in states.items() if node != me}
     if running := [node for node in peers if others.get(node) == RUN]:
-        return Decision(StartAction.REJOIN, f"{running[0]} has resumed and can provide the Mnesia tables")
+        return BootDecision(StartAction.REJOIN, f"{running[0]} has resumed and can provide the Mnesia tables")
     if elapsed > UNPAUSE_TURN and not gave_way and PAUSED in others.values():
         for node in _candidates(others):
             if elect_to_unpause(node, peers, others).action is StartAction.UNPAUSE:
                 return wait(f"{node} boots instead")
-    return Decision(StartAction.UNPAUSE, "no broker has resumed yet")
+    return BootDecision(StartAction.UNPAUSE, "no broker has resumed yet")
 
 
 def conflicting_peers(me: str, peers: tuple[str, ...], states: States, non_members: frozenset[str]) -> frozenset[str]:
@@ -253,7 +261,7 @@ def _stopped_last(nodes: list[str], peers: tuple[str, ...], candidates: Candidat
         saw_other_stop = other in candidates[node].stopped_earlier
         if not saw_other_stop or node not in candidates[other].stopped_earlier:
             return saw_other_stop
-        # Each saw the other stop: they were partitioned, or one was restarted in between.
+        # Two nodes each saw the other stop: they were partitioned, or one node was restarted in between.
         if (other in earlier[node]) is not (node in earlier[other]):
             return other in earlier[node]
         return candidates[node].last_write > candidates[other].last_write

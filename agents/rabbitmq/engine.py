@@ -1,17 +1,18 @@
-"""RabbitMQ's part in the sentinels' rule.
+"""How the sentinels test a RabbitMQ broker. :mod:`quorate.agents.sentinel.decide.rule` decides on the results.
 
-A mirrored queue waits for every broker, and a quorum queue only for its leader and a majority. So the readiness check
-shows the harm of a slow broker only with mirrors. A request to the queue that a peer leads shows it with both.
+A mirrored queue waits for every broker, and a quorum queue only for its leader and a majority. So a slow peer delays
+the readiness check only with mirrored queues. A request to a queue that the peer leads is delayed with both queue
+types.
 
-An alarm blocks the publishers on all brokers, and ``connection.blocked`` does not say whose it is. So the local broker
-is asked. See https://www.rabbitmq.com/docs/alarms.
+An alarm blocks the publishers on all brokers, and ``connection.blocked`` does not say which broker has the alarm. So
+the sentinel asks the local broker. See https://www.rabbitmq.com/docs/alarms.
 """
 
 from __future__ import annotations
 
 import re
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, nullcontext, suppress
 from functools import partial
 from typing import TYPE_CHECKING
@@ -25,7 +26,7 @@ from quorate.agents.rabbitmq.server.broker import Broker
 from quorate.agents.rabbitmq.server.cluster_status import PROBE_PREFIX
 from quorate.lib.ocf.readiness import Unverified
 from quorate.lib.probes import amqp
-from quorate.lib.probes.tcp import Connection, HealthCheckError, TlsVerificationError
+from quorate.lib.probes.tcp import HealthCheckError, ProbeConnection, TlsVerificationError
 from quorate.lib.probes.tls import client_context
 from quorate.lib.rc import OcfError
 from quorate.lib.system.deadline import Deadline
@@ -39,23 +40,24 @@ EPMD_PORT = 4369
 CA_FILE = f"{tls_relay.DIRECTORY}/ca.pem"
 ALARM_TIMEOUT = 8.0
 ALARM_PAUSE_FACTOR = 3
-"""After each question about the alarms, the next waits this many times as long. rabbitmqctl needs a second of CPU."""
+"""The pause after a query of the alarms, as a multiple of the query's duration. rabbitmqctl needs a second of CPU."""
 
 
 class BrokerEngine(Engine):
-    """*is_blocked* returns whether an alarm of some broker blocks the readiness check of the local *broker*."""
+    """The readiness check of the local *broker* keeps *gauges* current. They show whether any broker has an alarm."""
 
-    def __init__(self, broker: Broker, is_blocked: Callable[[], bool]) -> None:
+    def __init__(self, broker: Broker, gauges: Mapping[str, float]) -> None:
         number = broker.params.number
         super().__init__(
             nodes=tuple(broker.peers()),
-            # A broker asks epmd before it connects again, and would wait 7 s for a node that is dead.
+            # The other replication port is epmd's. A broker asks epmd before it connects again, and would wait 7 s for
+            # a dead node.
             replication_ports=(number("distribution_port"), EPMD_PORT),
             client_ports=tuple(filter(None, (number("port"), number("tls_port")))),
             serves_hypervisors=True,
         )
         self._broker = broker
-        self._is_blocked = is_blocked
+        self._gauges = gauges
         self._alarmed: frozenset[str] = frozenset()
         self._ask_at = 0.0
         self._asker: threading.Thread | None = None
@@ -69,7 +71,8 @@ class BrokerEngine(Engine):
         ):
             probes[Request.PLAIN] = partial(self._round_trips, peer)
         else:
-            # The password must not go to a server whose certificate cannot be verified.
+            # Probe only the distribution port instead of logging in. The password must not be sent to a peer whose
+            # certificate cannot be verified.
             endpoint = (peer.address, params.number("distribution_port"))
             probes[Request.PLAIN] = lambda _: nullcontext(partial(probe_vm, self._broker.host, endpoint))
         if params.text("credentials_file") and peer.test_queue:
@@ -82,7 +85,7 @@ class BrokerEngine(Engine):
     def confirm(self, deadline: Deadline) -> Confirmation:
         broker = self._broker
         try:
-            Connection(broker.host, broker.endpoint(), deadline).close()
+            ProbeConnection(broker.host, broker.endpoint(), deadline).close()
         except HealthCheckError as error:
             if not error.refused:
                 raise
@@ -93,7 +96,8 @@ class BrokerEngine(Engine):
             return Confirmation(is_current=False)
         has_mirrors = broker.params.text("mirror") != "none" and not broker.data_directory().needs_rabbitmq_4()
         if not broker.params.flag("inject_code"):
-            # list_queues asks each queue's leader, which may be the sick broker.
+            # Check only that the Erlang VM responds. list_queues cannot be used, because it asks each queue's leader,
+            # which may be the sick broker.
             probe_vm(broker.host, broker.endpoint("distribution_port"), deadline)
             return Confirmation(is_current=not has_mirrors)
         facts = self._evaluate("confirm", deadline, f'"{PROBE_PREFIX}"')
@@ -142,7 +146,7 @@ class BrokerEngine(Engine):
 
     def _require_no_alarm(self, peer: Peer, deadline: Deadline) -> None:
         """Raise HealthCheckError if *peer* is known to have an alarm. This never waits for the local broker."""
-        if not self._is_blocked():
+        if not self._gauges.get("rabbitmq_alarm"):
             self._alarmed = frozenset()
             return
         with self._lock:
@@ -169,7 +173,8 @@ class BrokerEngine(Engine):
     def _evaluate(self, script: str, deadline: Deadline, *arguments: str) -> list[str]:
         """Run *script* in the local broker, and return the items of its answer. Raises OcfError."""
         code = erlang.call(script, *arguments)
-        # A broker that is too busy for erl_call must not also get the cost of rabbitmqctl.
+        # Do not fall back to rabbitmqctl if erl_call fails. A broker that is too busy for erl_call must not get that
+        # extra load.
         if erl_call.is_usable(self._broker):
             output = erl_call.evaluate(self._broker, code, caller=f"quorate-{script}", timeout=deadline.remaining())
         else:
@@ -184,7 +189,7 @@ def probe_vm(host: Host, endpoint: tuple[str, int], deadline: Deadline) -> None:
 
     The kernel accepts a connection for a hung process too, but does not close it. This is the same with TLS.
     """
-    with Connection(host, endpoint, deadline) as connection:
+    with ProbeConnection(host, endpoint, deadline) as connection:
         try:
             connection.finish_sending()
             connection.receive(1)

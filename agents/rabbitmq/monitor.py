@@ -1,6 +1,6 @@
 """Tell apart the reasons for which a running broker accepts no clients: a boot, a pause, a drain and ``stop_app``.
 
-Its ports look the same in all cases. A restart could lose a paused broker's messages, and would undo a drain.
+The broker's ports look the same in all cases. A restart could lose a paused broker's messages, and would undo a drain.
 """
 
 from __future__ import annotations
@@ -73,12 +73,12 @@ def judge_failure(broker: Broker, store: StateStore, error: OcfError) -> OcfErro
     except OSError as write_error:
         broker.log.warning(f"monitor: cannot record why the broker accepts no clients: {write_error}")
     if state == DRAINING:
-        # A pause that follows gets its full time.
+        # If the broker pauses later, it gets the full pause_timeout.
         store.clear_disconnection()
         store.track_disconnection()
         return Drained()
     expired = paused_for >= 2 * timeout or (paused_for >= timeout and not _majority_is_returning(broker))
-    # The broker may have resumed while it was being asked.
+    # Check again that the broker is paused, because it may have resumed while it was being queried.
     if expired and broker.is_paused():
         return (
             OcfError(error.rc, f"Broker application was stopped for {paused_for:.0f} s") if state == STOPPED else error
@@ -105,7 +105,8 @@ def _ask_why_closed(broker: Broker) -> str:
             return control.text("eval", erlang.call("why_closed")).strip()
         return DRAINING if broker.name() in drained_brokers(control.mapping("cluster_status")) else PAUSED
     except OcfError as error:
-        # cluster_status is refused with this status unless the application runs, as it does in a drained broker.
+        # A broker whose RabbitMQ application is stopped refuses cluster_status with EX_USAGE. A drained broker still
+        # answers.
         return PAUSED if isinstance(error, ControlError) and error.status == EX_USAGE else ""
 
 

@@ -20,7 +20,7 @@ from quorate.agents.rabbitmq.server.cluster_status import (
 from quorate.agents.rabbitmq.server.ctl import ControlError
 from quorate.lib.rc import ERR_GENERIC, OcfError
 
-# Seconds.
+# Seconds for the command that clears Mnesia's master nodes.
 CLEAR_TIMEOUT = 15.0
 _CLEAR_MASTER_NODES = "yes = mnesia:system_info(is_running), ok = mnesia:set_master_nodes([]), mnesia:dump_log()."
 
@@ -146,13 +146,18 @@ def _shrink(broker: Broker, peer: str) -> list[dict[str, object]]:
 
 
 def finish_join(broker: Broker) -> None:
-    """Record that this node is a member, and give it replicas of quorum queues and streams, as RabbitMQ does not."""
-    # Record first: from now on the database belongs to the cluster and must not be moved aside.
+    """Record that this node is a member, and give it replicas of quorum queues and streams.
+
+    RabbitMQ does not add these replicas by itself.
+    """
+    # Record the join before adding replicas. From now on, the database belongs to the cluster and must not be moved
+    # aside.
     broker.membership().record_join()
     result = broker.control().run("rabbitmq-queues", "grow", broker.name(), "all")
     if result.rc != 0:
         broker.log.warning(f"start: cannot add this node to all quorum queues: {result.last_line()}")
-    # The depth-20 monitor adds the replicas that are still missing after this, also in other virtual hosts.
+    # Limit the time for adding replicas. The depth-20 monitor later adds any that are still missing, also in other
+    # virtual hosts.
     deadline = broker.deadline().share(0.25)
     try:
         streams = [

@@ -37,11 +37,12 @@ STANDALONE: Final = "left:standalone"
 FORM: Final = "form"
 RUN: Final = "run"
 FAILED: Final = "failed"
-# Only observed, never published: paused by partition handling; dead or unreachable.
+# Two states that are only observed, and never published. PAUSED: partition handling has paused the broker. DOWN: the
+# broker is dead or unreachable.
 PAUSED: Final = "paused"
 DOWN: Final = "down"
 
-# Begins the exit reason without which quorate-recover gives up no node.
+# quorate-recover gives up an absent node only if a start has failed with an exit reason that begins with this text.
 NEEDS_APPROVAL: Final = "Cannot boot: "
 
 MEMBERSHIP_ATTRIBUTE = NodeAttribute(
@@ -299,7 +300,7 @@ class Marker:
         self._files.remove(self.path)
 
 
-class NodeState:
+class BrokerState:
     """The markers and attributes of resource *instance* on this node. Times are Unix times unless stated."""
 
     def __init__(self, host: Host, instance: str, home: str) -> None:
@@ -376,7 +377,8 @@ class NodeState:
 
     def clear_election_markers(self) -> None:
         """Discard what was recorded about the last outage. Call this only when the broker is serving."""
-        # This goes first, because the sentinel lets the monitors run for as long as last_write exists.
+        # Remove this marker before last_write. The sentinel lets the real monitors run only while last_write exists, so
+        # they would not finish an interrupted cleanup otherwise.
         self.background_boot.remove()
         self.gave_way.remove()
         for marker in (self.last_write, self.stopped_earlier, self.candidates, self.conflicts, self.aborted_for):

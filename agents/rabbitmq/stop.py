@@ -13,7 +13,7 @@ from quorate.agents.rabbitmq.server.broker import CONNECT_TIMEOUT, Broker
 from quorate.agents.rabbitmq.server.cluster_status import PROBE_PREFIX, abbreviate
 from quorate.agents.rabbitmq.server.ctl import EX_USAGE, Control
 from quorate.agents.rabbitmq.state import DATA, RUN, statuses_of
-from quorate.lib.probes.tcp import Connection, HealthCheckError, accepts, amqp_start
+from quorate.lib.probes.tcp import HealthCheckError, ProbeConnection, accepts, amqp_start
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
 from quorate.lib.system.process import PidRecord, read_recorded_process
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 # The largest fraction of the stop timeout that is spent waiting for replicas.
 MAX_WAIT_SHARE = 0.3
 POLL_INTERVAL = 1.0
-# Seconds. Short, so that a hung broker does not delay recovery.
+# Seconds for checking that the broker is alive. The time is short, so that a hung broker does not delay the recovery.
 LIVENESS_TIMEOUT = 0.5
 # Seconds that must remain to update the membership record: every command involved may time out.
 MEMBERSHIP_TIME = 45.0
@@ -79,7 +79,7 @@ def _reason_to_wait(broker: Broker, control: Control) -> str:
     """Describe the queues that depend on this broker. Return an empty string if waiting would not help any."""
     params = broker.params
     others = broker.other_peers()
-    # Peers that are also stopping have already cleared their state.
+    # A peer that is also stopping does not count as running, because it has already cleared its state.
     statuses = statuses_of(broker.state.published_states())
 
     def count_reachable(status: str, port: int) -> int:
@@ -133,7 +133,7 @@ def is_epmd_in_use(host: Host, deadline: Deadline) -> bool:
     """Return whether another Erlang node is, or may be, registered with epmd."""
     deadline = Deadline(host.clock, deadline.at_most(CONNECT_TIMEOUT))
     try:
-        with Connection(host, ("127.0.0.1", EPMD_PORT), deadline) as connection:
+        with ProbeConnection(host, ("127.0.0.1", EPMD_PORT), deadline) as connection:
             connection.send(EPMD_NAMES_REQUEST)
             # Four bytes of port number, then one line per node.
             connection.exactly(5)
@@ -154,5 +154,5 @@ def clean_up(broker: Broker) -> None:
         if accepts(broker.host, broker.endpoint(name), CONNECT_TIMEOUT):
             broker.log.warning(f"stop: broker stopped, but another process is listening on port {port} ({name})")
     if accepts(broker.host, ("127.0.0.1", EPMD_PORT), CONNECT_TIMEOUT):
-        # This is harmless: all Erlang programs on a host share one epmd.
+        # A running epmd is harmless, because all Erlang programs on a host share one epmd.
         broker.log.info(f"stop: broker stopped; leaving another program's epmd running on port {EPMD_PORT}")

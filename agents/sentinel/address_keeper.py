@@ -1,4 +1,8 @@
-"""The floating addresses' part of the traffic loop: find their holders, stand in for one, and tell Pacemaker."""
+"""The part of the traffic loop that handles floating addresses.
+
+It finds the node that holds each address, answers for an address whose holder is withdrawn, and tells Pacemaker which
+nodes the addresses should avoid.
+"""
 
 from __future__ import annotations
 
@@ -14,13 +18,13 @@ from quorate.agents.sentinel.act.stand_in import Copies, can_stand_in
 from quorate.agents.sentinel.background import Tasks
 from quorate.agents.sentinel.decide import stand_ins
 from quorate.agents.sentinel.decide.majority import Judgement
-from quorate.agents.sentinel.decide.reports import Finding, Situation, StandIn, is_majority
+from quorate.agents.sentinel.decide.reports import MajorityFinding, Situation, StandIn, is_majority
 from quorate.agents.sentinel.decide.rule import WINDOW
 from quorate.agents.sentinel.observe.configuration import Settings
 from quorate.agents.sentinel.observe.floating_addresses import AddressChanges, FloatingAddress, held_addresses
-from quorate.agents.sentinel.observe.listeners import Listener, read_listeners
+from quorate.agents.sentinel.observe.listeners import HttpListener, read_listeners
 from quorate.agents.sentinel.pacemaker import Cluster
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf import Log
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.system.deadline import Deadline
 
@@ -34,16 +38,16 @@ HAPROXY_TIMEOUT = 1.0
 
 
 class AddressKeeper:
-    """For use by one thread. Commands run in the background.
+    """Keeps the floating addresses on healthy nodes. Not thread-safe. Commands run in the background.
 
     Attributes:
         holds: The floating addresses that Pacemaker has on this node.
-        listeners: Those of the local HAProxy.
+        listeners: The HTTP listeners of the local HAProxy.
     """
 
     def __init__(self, host: Host, log: Log, cluster: Cluster, tasks: Tasks) -> None:
         self.holds: frozenset[str] = frozenset()
-        self.listeners: list[Listener] = []
+        self.listeners: list[HttpListener] = []
         self._host = host
         self._log = log
         self._cluster = cluster
@@ -57,7 +61,7 @@ class AddressKeeper:
         self._duties: dict[str, str] = {}
 
     def observe(self, addresses: Collection[FloatingAddress], proxy_socket: str) -> None:
-        """Keep the attributes up to date."""
+        """Update *holds* and *listeners*."""
         if self._changes.have_come():
             self._listed = None
         if addresses and addresses != self._listed:
@@ -68,12 +72,17 @@ class AddressKeeper:
             )
 
     def peers_to_test(self, situation: Situation, addresses: Collection[FloatingAddress]) -> dict[str, str]:
-        """Return the peer that holds each address. A request to one with a stand-in would say nothing about it."""
+        """Return the peer that holds each floating address, so that the address can be probed.
+
+        An address for which another node stands in is omitted, because that node would answer in place of the holder.
+        """
         holders = {each.ip: stand_ins.holder_of(situation, each.ip) for each in addresses if each.ip not in self._votes}
         return {ip: holder for ip, holder in holders.items() if holder not in ("", situation.node)}
 
-    def vote(self, situation: Situation, settings: Settings, findings: Collection[Finding]) -> dict[str, StandIn]:
-        """Return the stand-in for each address that must leave its holder."""
+    def vote(
+        self, situation: Situation, settings: Settings, findings: Collection[MajorityFinding]
+    ) -> dict[str, StandIn]:
+        """Return this sentinel's vote for a stand-in node, for each floating address that must leave its holder."""
         managed = [
             address.ip
             for address in settings.addresses
@@ -89,10 +98,15 @@ class AddressKeeper:
         situation: Situation,
         judgement: Judgement,
         floating: Collection[FloatingAddress],
-        findings: Collection[Finding],
+        findings: Collection[MajorityFinding],
     ) -> None:
-        """Stand in where a majority has voted for it, and tell Pacemaker which nodes the addresses should avoid."""
-        # Pacemaker fences a node on which it cannot stop an address. So it learns nothing until that node answers.
+        """Answer for the addresses for which a majority has chosen this node.
+
+        Also tell Pacemaker which nodes the floating addresses should avoid.
+        """
+        # This is the node that fails its peers' plain requests, and so probably hangs. Pacemaker would fence it if it
+        # could not stop an address there. So while a stand-in answers, do not ask Pacemaker to move the address off
+        # that node.
         useless = judgement.useless[0]
         self._stand_in(situation, floating, useless)
         if not floating:
@@ -108,7 +122,8 @@ class AddressKeeper:
         avoided = stand_ins.avoided_nodes(findings) - situation.absent
         report = situation.silent.get(useless) or situation.reports.get(useless)
         is_covered = report is None or report.holds <= self._votes.keys()
-        # A sentinel that has just started lacks the evidence that its peers may have.
+        # Do not mark any node as reachable for WINDOW after the start, because a new sentinel lacks the evidence that
+        # its peers may have.
         is_settled = situation.now - judgement.started_at >= WINDOW
         self._unreachable_nodes.update(
             situation.now,
@@ -117,7 +132,10 @@ class AddressKeeper:
         )
 
     def close(self) -> None:
-        """End the claims. This can block."""
+        """End this node's part in the claims to floating addresses, and publish that it stands in for none.
+
+        This can block.
+        """
         self._changes.close()
         self._claims.close()
         with suppress(OSError):
@@ -140,7 +158,8 @@ class AddressKeeper:
         elected = stand_ins.own_duties(situation)
         for ip in elected.keys() - self._duties.keys():
             self._log.warning(f"This node answers for {ip} until Pacemaker has moved it off {elected[ip]}")
-        # If only a voter's report is late, the copy is neither renewed nor deleted.
+        # If this node still votes for itself but has lost the majority, a peer's report may only be late. So neither
+        # renew nor delete this node's copy of the address.
         own_votes = {ip for ip, vote in self._votes.items() if vote.stand_in.node == situation.node}
         duties = self._duties = {ip: holder for ip, holder in self._duties.items() if ip in own_votes} | elected
         if duties or self._copies.exist:

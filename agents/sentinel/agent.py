@@ -5,16 +5,16 @@
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import parse_peers
 from quorate.agents.common.filtered import PACKET_FILTER_SOURCES, Filtered, packet_filter_parameter
 from quorate.agents.common.parameters import (
     check_timeout_parameter,
+    parse_peers,
     supervision_parameters,
 )
+from quorate.lib.ocf import LOG_FILE_VARIABLES
 from quorate.lib.ocf.declare import Action, Command, Parameter, UnitOverride
-from quorate.lib.ocf.log import NAMES
 from quorate.lib.ocf.watch_records import SOCKET, is_valid_name
-from quorate.lib.probes.tcp import Connection, HealthCheckError
+from quorate.lib.probes.tcp import HealthCheckError, ProbeConnection
 from quorate.lib.rc import ERR_CONFIGURED, OcfError
 from quorate.lib.system.addresses import numeric
 from quorate.lib.system.deadline import Deadline
@@ -180,8 +180,7 @@ class Sentinel(Filtered):
             return []
         return [PortGuard(port, "udp", members=self.admitted_hosts(), clients=[0], servers=[0])]
 
-    def validate(self) -> None:
-        super().validate()
+    def validate_service(self) -> None:
         parse_watch(self.params.text("watch"))
         self.peers()
         parse_ports(self.params.text("isolated_ports"))
@@ -211,11 +210,14 @@ class Sentinel(Filtered):
             argv += ["--metrics-address", params.text("metrics_address")]
         # Pacemaker passes its log file only to agents, so forward it to the daemon.
         environ = self.log.environ
-        log = params.text("log") or next((environ[name] for name in NAMES if environ.get(name)), "")
-        return Command(argv, env={NAMES[0]: log} if log else {})
+        log = params.text("log") or next((environ[name] for name in LOG_FILE_VARIABLES if environ.get(name)), "")
+        return Command(argv, env={LOG_FILE_VARIABLES[0]: log} if log else {})
 
     def reload(self) -> None:
-        """Give the daemon the peers. If it cannot use them while it runs, restart it, which stops no service."""
+        """Send the running daemon the new list of peers.
+
+        If the daemon cannot apply the list while it runs, restart the daemon, which stops no other service.
+        """
         pairs = (f"{node}={address}" for node, address in self.peers().items())
         try:
             reply = self._ask(" ".join(("peers", *pairs)), self.check_deadline()).decode("ascii", "replace").strip()
@@ -231,6 +233,6 @@ class Sentinel(Filtered):
             raise HealthCheckError(f"Unexpected reply to ping on {SOCKET}")
 
     def _ask(self, request: str, deadline: Deadline) -> bytes:
-        with Connection(self.host, SOCKET, deadline) as connection:
+        with ProbeConnection(self.host, SOCKET, deadline) as connection:
             connection.send(f"{request}\n".encode())
             return connection.receive(256)

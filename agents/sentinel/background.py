@@ -1,4 +1,7 @@
-"""Keep whatever can block away from the sentinel's event loop. On a sick node, that includes writing to the log."""
+"""Run blocking work in threads, outside the sentinel's event loop.
+
+On a sick node, even writing to the log can block.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,7 @@ from dataclasses import dataclass
 from queue import Full, Queue
 from time import monotonic
 
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf import Log
 
 MAX_WAITING_MESSAGES = 1000
 
@@ -61,9 +64,9 @@ class Tasks:
     def start(
         self, key: Hashable, function: Callable[[], object], *, interval: float = 0.0, then_wake: bool = False
     ) -> None:
-        """Run *function*, unless the last one for *key* is still running, or began within *interval* seconds.
+        """Run *function*, unless the last task with this *key* is still running, or began within *interval* seconds.
 
-        An error is logged if it is a new one.
+        An error is logged unless it repeats the previous error.
         """
         if key in self._running or monotonic() < self._due_at.get(key, 0.0):
             return

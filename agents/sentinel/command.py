@@ -57,7 +57,7 @@ def run(argv: list[str], timeout: float, env: dict[str, str], stdin: str = "") -
 
 
 def _kill(process: subprocess.Popen[bytes]) -> None:
-    """If the process exits only later, ``subprocess`` reaps it when it starts another one."""
+    """Kill the command. If it exits only later, ``subprocess`` reaps it when the next command is started."""
     process.kill()
     for pipe in (process.stdout, process.stderr):
         if pipe is not None:

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorate.agents.sentinel import server, status, traffic_requests
 from quorate.agents.sentinel.act.health_lease import HealthLeases
-from quorate.agents.sentinel.act.reporter import Outcome, OutcomeKind, Reporter
+from quorate.agents.sentinel.act.reporter import IncidentOutcome, OutcomeKind, Reporter
 from quorate.agents.sentinel.decide.state_machine import Incident, ProcessKey, State, StateMachine
 from quorate.agents.sentinel.instances import Instances
 from quorate.agents.sentinel.observe.alias_leases import AliasChecks
@@ -31,13 +31,12 @@ from quorate.agents.sentinel.observe.pid_watch import POLL_INTERVAL, PidWatcher
 from quorate.agents.sentinel.observe.pidfiles import main_process
 from quorate.agents.sentinel.options import Options
 from quorate.agents.sentinel.pacemaker import Cluster
-from quorate.agents.sentinel.server import Server, SocketInUseError
+from quorate.agents.sentinel.server import PolledServer, SocketInUseError
 from quorate.agents.sentinel.status import ReportEntry
 from quorate.agents.sentinel.traffic_loop import TrafficLoop
-from quorate.lib.ocf import watch_records
+from quorate.lib.ocf import Log, watch_records
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.declare import RUN_DIR, WATCH_RECORD
-from quorate.lib.ocf.log import Log
 from quorate.lib.ocf.watch_records import InvalidRecordError, WatchRecord, is_valid_name
 from quorate.lib.system import libraries
 from quorate.lib.system.attributes import ENVIRONMENT
@@ -91,7 +90,7 @@ class Sentinel:
         self._watched: dict[str, WatchRecord] = {}
         self._entries: deque[ReportEntry] = deque(maxlen=status.MAX_REPORTS)
         # Messages from the worker threads. None signals a stall.
-        self._inbox: deque[CheckResult | Outcome | None] = deque()
+        self._inbox: deque[CheckResult | IncidentOutcome | None] = deque()
         self._wake_read, self._wake_write = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         self._poll = select.poll()
         self._poll.register(self._wake_read, select.POLLIN)
@@ -112,8 +111,8 @@ class Sentinel:
         )
         self._leases = HealthLeases(host, run_dir)
         self._instance = options.instance
-        self._control: Server | None = None
-        self._metrics: Server | None = None
+        self._control: PolledServer | None = None
+        self._metrics: PolledServer | None = None
         self._socket_id = (0, 0)
         self._record_dir_id = (0, 0, 0)
         self._reload_at = 0.0
@@ -154,7 +153,7 @@ class Sentinel:
                 readings=[*self._capacity.readings(self._watched.values()), *backup],
             ).render()
 
-        self._metrics = Server(self._poll, listener, server.has_http_headers, partial(server.http, page=page))
+        self._metrics = PolledServer(self._poll, listener, server.has_http_headers, partial(server.http, page=page))
 
     def request_stop(self, *_: object) -> None:
         """Make :meth:`serve` return. Safe to use as a signal handler."""
@@ -204,7 +203,7 @@ class Sentinel:
                 self._flush_decisions()
             except Exception as error:
                 self._log_once(f"Unexpected {type(error).__name__} in the event loop\n{traceback.format_exc()}")
-                # Avoid a busy loop if the error persists.
+                # Sleep briefly, to avoid a busy loop if the error persists.
                 clock.sleep(0.05)
             if now >= tick_at:
                 tick_at = now + (POLL_INTERVAL if self._pid_watcher.needs_polling else TICK_INTERVAL)
@@ -294,7 +293,7 @@ class Sentinel:
 
     # --- messages from worker threads
 
-    def _post(self, item: CheckResult | Outcome | None) -> None:
+    def _post(self, item: CheckResult | IncidentOutcome | None) -> None:
         """Queue a message and wake the event loop. Called from worker threads."""
         self._inbox.append(item)
         self._wake()
@@ -326,7 +325,7 @@ class Sentinel:
             item = self._inbox.popleft()
             if item is None:
                 self._on_stall(now)
-            elif isinstance(item, Outcome):
+            elif isinstance(item, IncidentOutcome):
                 self._on_outcome(item, now)
             elif item.gone:
                 known = self._watched.get(item.key.instance)
@@ -349,7 +348,7 @@ class Sentinel:
         else:
             self._leases.revoke(instance)
 
-    def _on_outcome(self, outcome: Outcome, now: float) -> None:
+    def _on_outcome(self, outcome: IncidentOutcome, now: float) -> None:
         incident = outcome.incident
         instance = outcome.incident.key.instance
         entry = next((other for other in self._entries if other.incident is incident), None)
@@ -489,7 +488,7 @@ class Sentinel:
     def _open_control_socket(self) -> None:
         listener = server.listen_unix(self._socket)
         self._socket_id = _identity(self._socket)
-        self._control = Server(self._poll, listener, server.has_line, self._handle_request)
+        self._control = PolledServer(self._poll, listener, server.has_line, self._handle_request)
 
     def _restore_socket(self) -> None:
         """Recreate the control socket after it or its directory was deleted. Shut down if another sentinel owns it."""
@@ -554,7 +553,8 @@ class Sentinel:
         return b"ok\n"
 
     def _document(self) -> dict[str, Any]:
-        # Include successful checks, which do not wake the event loop.
+        # Handle the queued results first, so that the status includes successful checks, which do not wake the event
+        # loop.
         self._drain_inbox()
         document = status.document(
             self._machine,

@@ -1,4 +1,4 @@
-"""The traffic loop's hands: carry out on this node what the majority has decided about a node and its members."""
+"""Apply the majority's withdrawals and bans on this node: block peers, close connections and kill banned members."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from quorate.agents.sentinel.act.client_resets import ClientResets
 from quorate.agents.sentinel.background import Tasks
 from quorate.agents.sentinel.decide.majority import Judgement
 from quorate.agents.sentinel.decide.reports import WHOLE_NODE
-from quorate.agents.sentinel.instances import Instances, View
+from quorate.agents.sentinel.instances import Instances, TrafficView
 from quorate.agents.sentinel.observe.exchange import Exchange
 from quorate.agents.sentinel.observe.plans import CACHE
 from quorate.agents.sentinel.pacemaker import Cluster
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf import Log
 
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
@@ -24,7 +24,7 @@ KEYSTONE = "keystone"
 
 
 class Enforcer:
-    """For use by one thread. Commands run in the background."""
+    """Applies each view of the traffic loop to this node. Not thread-safe. Commands run in the background."""
 
     def __init__(
         self, host: Host, log: Log, cluster: Cluster, *, tasks: Tasks, instances: Instances, exchange: Exchange
@@ -44,8 +44,11 @@ class Enforcer:
             if service in engines and self._blocker.is_blocked(self._exchange.addresses[node], engines[service])
         )
 
-    def act(self, view: View) -> None:
-        """Block, cut off and reset what *view* names, and kill this node's members that are banned."""
+    def act(self, view: TrafficView) -> None:
+        """Apply the decisions in *view*: block and disconnect banned peers, and reset the clients of withdrawn nodes.
+
+        Also kill this node's own members that are banned.
+        """
         banned = self._banned_peers(view.judgement)
         self._blocker.update(self._blocks(view))
         self._blocker.cut_off(view.situation, banned, self._instances.engines(), self._exchange.addresses)
@@ -56,26 +59,29 @@ class Enforcer:
         self._reset_clients(view)
 
     def close(self) -> None:
-        """Remove the rules for resets. A block stays until its lease ends, so that the next sentinel can renew it."""
+        """Remove the nftables rules that reset clients.
+
+        The rules that block a peer stay until they expire, so that a restarted sentinel can renew them.
+        """
         self._resets.prepare({}, (), ())
 
     def _banned_peers(self, judgement: Judgement) -> dict[str, str]:
         banned = {service: ban.finding.node for service, ban in judgement.bans_in_force().items()}
         return {service: node for service, node in banned.items() if node in self._exchange.addresses}
 
-    def _withdrawn_peers(self, view: View, *services: str) -> list[str]:
+    def _withdrawn_peers(self, view: TrafficView, *services: str) -> list[str]:
         """Return the IP addresses of the peers that the majority withdraws as a whole, or for one of *services*."""
         nodes = {finding.node for finding in view.findings if finding.service in (WHOLE_NODE, *services)}
         return [address for node, address in self._exchange.addresses.items() if node in nodes]
 
-    def _blocks(self, view: View) -> Blocks:
+    def _blocks(self, view: TrafficView) -> Blocks:
         engines = self._instances.engines()
         cache_port = self._instances.cache_port()
         broker_ports = [
             port for engine in engines.values() if engine.serves_hypervisors for port in engine.client_ports
         ]
-        # A conductor on a withdrawn node would keep taking its share of the calls, and a half-sent request of its proxy
-        # would occupy a worker of an API.
+        # Refuse a withdrawn node's connections to the broker and the APIs. Its nova-conductor would otherwise keep
+        # taking its share of the RPC calls, and a half-sent request from its HAProxy would occupy an API worker.
         refused = [*broker_ports, *self._api_ports()]
         return Blocks(
             members=frozenset(
@@ -91,32 +97,38 @@ class Enforcer:
     def _api_ports(self) -> list[int]:
         return [instance.port for instance in self._instances.checked.values() if instance.scheme and instance.port]
 
-    def _close_sessions(self, view: View) -> None:
-        """End a withdrawn node's transactions and consumers, and let the proxy repeat the requests that wait for it."""
+    def _close_sessions(self, view: TrafficView) -> None:
+        """Close this node's TCP connections with withdrawn nodes.
+
+        That ends those nodes' transactions and consumers, and lets the local proxy retry the requests that wait for
+        them.
+        """
         api_ports = self._api_ports()
         own_ports = [port for engine in self._instances.engines().values() for port in engine.client_ports]
         sessions = {
             Sessions(address, own_ports=(*own_ports, *api_ports), its_ports=tuple(api_ports))
             for address in self._withdrawn_peers(view)
         }
-        # The workers of all other APIs wait for Keystone. Their own requests can be long uploads, which may finish.
+        # If only Keystone is withdrawn on a node, close the connections to it too, because the workers of all other
+        # APIs wait for Keystone. Connections to another withdrawn API stay open, because they may be long uploads that
+        # can still finish.
         keystone = view.situation.reports[view.situation.node].services.get(KEYSTONE)
         for node, address in self._addresses(view).items():
             if keystone and keystone.port and view.finding_for(node, KEYSTONE):
                 sessions.add(Sessions(address, its_ports=(keystone.port,)))
         self._blocker.close_sessions(sessions)
 
-    def _addresses(self, view: View) -> dict[str, str]:
+    def _addresses(self, view: TrafficView) -> dict[str, str]:
         """Return the IP addresses of all nodes, including this one."""
         return {**self._exchange.addresses, view.situation.node: self._exchange.socket.getsockname()[0]}
 
-    def _reset_clients(self, view: View) -> None:
+    def _reset_clients(self, view: TrafficView) -> None:
         brokers = {
             service: each.client_ports for service, each in self._instances.engines().items() if each.serves_hypervisors
         }
         all_ports = [*self._api_ports(), *(port for ports in brokers.values() for port in ports)]
         floating = [address.ip for address in self._instances.configuration.settings.addresses]
-        # An isolated node sends the datagram to itself.
+        # Include this node's own address, because an isolated node sends the request for a reset to itself.
         peers = self._addresses(view)
         prepare = partial(self._resets.prepare, {**brokers, WHOLE_NODE: all_ports}, peers.values(), floating)
         self._tasks.start("prepare for resets of the clients", prepare, interval=RESET_RULES_INTERVAL)

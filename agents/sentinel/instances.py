@@ -1,6 +1,6 @@
-"""This node's instances: their readiness checks, their engines, and the proxy and the aliases that lead to them.
+"""Run the readiness checks of this node's services, and pass withdrawals on to HAProxy and the DNS aliases.
 
-The checks run in threads of their own, and read the latest :class:`View` of the traffic loop. So no lock is needed.
+The checks run in threads of their own, and read the traffic loop's latest :class:`TrafficView`. So no lock is needed.
 """
 
 from __future__ import annotations
@@ -22,9 +22,9 @@ from quorate.agents.sentinel.decide.reports import (
     NOT_READY,
     READY,
     WHOLE_NODE,
-    Finding,
+    InstanceReport,
+    MajorityFinding,
     NodeReport,
-    Report,
     Situation,
     Target,
     is_majority,
@@ -33,9 +33,9 @@ from quorate.agents.sentinel.observe.configuration import Configuration
 from quorate.agents.sentinel.observe.members import LocalMember
 from quorate.agents.sentinel.observe.readiness_checks import CheckedInstance, create_agent
 from quorate.agents.sentinel.pacemaker import Cluster
-from quorate.lib.ocf.agent import Agent, Context
+from quorate.lib.ocf import Log
+from quorate.lib.ocf.agent import ActionContext, Agent
 from quorate.lib.ocf.daemon import Daemon
-from quorate.lib.ocf.log import Log
 from quorate.lib.ocf.watch_records import WatchRecord
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import OcfError
@@ -48,22 +48,22 @@ STEERING_TIMEOUT = 1.0
 
 
 @dataclass(frozen=True, kw_only=True)
-class View:
+class TrafficView:
     """The result of one turn of the traffic loop.
 
     Attributes:
         peers: The peers' reports that are at most a few seconds old.
-        findings: Those of *judgement*, except the ones about a node in maintenance.
+        findings: The findings of *judgement*, except those about a node in maintenance.
         withdrawn: The (service, node) pairs that get no traffic, for any reason.
     """
 
     situation: Situation = field(default_factory=lambda: Situation(now=0.0, node="", nodes=(), reports={}))
     judgement: Judgement = field(default_factory=lambda: Judgement(started_at=0.0))
     peers: Mapping[str, NodeReport] = field(default_factory=dict)
-    findings: Collection[Finding] = ()
+    findings: Collection[MajorityFinding] = ()
     withdrawn: frozenset[tuple[str, str]] = frozenset()
 
-    def finding_for(self, node: str, service: str) -> Finding | None:
+    def finding_for(self, node: str, service: str) -> MajorityFinding | None:
         return next(
             (each for each in self.findings if each.node == node and each.service in (service, WHOLE_NODE)), None
         )
@@ -82,7 +82,7 @@ class Instances:
     def __init__(self, host: Host, log: Log, *, load: Callable[[str], type[Agent]], cluster: Cluster) -> None:
         self.configuration = Configuration(host, cluster)
         self.on_change: Callable[[], None] = lambda: None
-        self.view = View()
+        self.view = TrafficView()
         self.checked: Mapping[str, CheckedInstance] = {}
         self.members: Mapping[str, LocalMember] = {}
         self._caches: Mapping[str, int] = {}
@@ -102,7 +102,7 @@ class Instances:
         try:
             agent = create_agent(self._host, self._log, self._load(record.agent), record)
         except Exception:
-            # The liveness check meets the same error, and logs it.
+            # The sentinel's health check fails to create the agent in the same way, and logs the error.
             return
         if isinstance(agent, Memcached):
             self._caches = {**self._caches, name: agent.params.number("port")}
@@ -126,10 +126,10 @@ class Instances:
             self.on_change()
 
     def note_exit(self, name: str) -> None:
-        """The process of the resource *name* has exited, so it is no member, and Pacemaker needs no help with it."""
+        """Record that the process of the resource *name* has exited. It then no longer counts as a member."""
         self.members = {other: member for other, member in self.members.items() if other != name}
 
-    def follow(self, view: View) -> None:
+    def follow(self, view: TrafficView) -> None:
         """Take the traffic loop's new *view*, and pass changed withdrawals on to HAProxy and the DNS aliases."""
         previous, self.view = self.view, view
         self._wake_checks()
@@ -141,7 +141,7 @@ class Instances:
             added = {node for service, node in view.withdrawn - previous.withdrawn if service == instance.agent.name}
             self._update_aliases(instance.port, added - view.situation.lost)
 
-    def kill_member(self, finding: Finding) -> None:
+    def kill_member(self, finding: MajorityFinding) -> None:
         """Kill the local member that the peers have cut off. It has outdated data, and cannot shut down cleanly."""
         for name, member in self.members.items():
             instance = self.checked.get(name)
@@ -154,13 +154,13 @@ class Instances:
         instances = list(self.checked.values())
         for instance in instances:
             self.forget(instance.name)
-        had_withdrawals, self.view = bool(self.view.withdrawn), View()
+        had_withdrawals, self.view = bool(self.view.withdrawn), TrafficView()
         for instance in instances if had_withdrawals else ():
             self._steer(instance)
 
     # --- for the traffic loop
 
-    def reports(self, now: float) -> dict[str, Report]:
+    def reports(self, now: float) -> dict[str, InstanceReport]:
         """Return the reports for the peers by resource id."""
         members = self.members
         return {
@@ -203,7 +203,10 @@ class Instances:
         return sorted({node for service, node in self.view.withdrawn if service in services} - self.view.situation.lost)
 
     def removable_peers(self, alias: str, port: int) -> list[str]:
-        """Return the withdrawn peers whose records this node may remove from *alias*. This can wait for a second."""
+        """Return the withdrawn peers whose DNS records this node may remove from *alias*.
+
+        This call can block for a second while the CIB is read.
+        """
         settings = self.configuration.current()
         own = self._cluster.known_node
         if settings.unmanaged_reason(alias, own) or not is_majority(
@@ -225,18 +228,21 @@ class Instances:
         return instance is not None and bool(instance.stop_reason)
 
     def unmanaged_reason(self, name: str) -> str:
-        """Return why the resource *name* must not be changed on this node, or "". This can wait for a second."""
+        """Return why the resource *name* must not be changed on this node, or "".
+
+        This call can block for a second while the CIB is read.
+        """
         return self.configuration.current().unmanaged_reason(name, self._cluster.known_node)
 
-    def comparable_peers(self, name: str) -> list[Report]:
-        """Return the peers' reports of the resource *name* whose success would show that a failure here is our own."""
+    def comparable_peers(self, name: str) -> list[InstanceReport]:
+        """Return the peers' reports of the resource *name* that can show whether a failure is specific to this node."""
         view, instance = self.view, self.checked.get(name)
         if instance is None or readiness.is_failure_shared(instance.agent.name, view.situation, view.judgement):
             return []
         return [report for node, report in self._peers_of(name).items() if not view.finding_for(node, report.agent)]
 
     def outage(self, agent: str) -> str:
-        """Return the service whose outage excuses the local instance of *agent* for not answering, or ""."""
+        """Return the service whose outage explains why the local instance of *agent* does not answer, or ""."""
         peers = [instance for report in self.view.peers.values() for instance in report.instances.values()]
         return readiness.outage(agent, self.reports(self._host.clock.monotonic()).values(), peers)
 
@@ -255,7 +261,7 @@ class Instances:
             for node, reports in nodes.items()
         }
 
-    def _describe(self, node: str, name: str, report: Report, now: float) -> dict[str, Any]:
+    def _describe(self, node: str, name: str, report: InstanceReport, now: float) -> dict[str, Any]:
         entry: dict[str, Any] = {
             "agent": report.agent,
             "state": report.verdict.state,
@@ -271,13 +277,17 @@ class Instances:
             entry["gauges"] = dict(self.checked[name].agent.gauges)
         return entry
 
-    def _peers_of(self, name: str) -> dict[str, Report]:
+    def _peers_of(self, name: str) -> dict[str, InstanceReport]:
         return {node: report.instances[name] for node, report in self.view.peers.items() if name in report.instances}
 
     # --- acting
 
     def _wake_checks(self) -> None:
-        """Check now if a peer has begun to fail and waits for our evidence, or if the evidence we need has come."""
+        """Run a local readiness check at once if a withdrawal depends on its result.
+
+        That is so if the same resource has begun to fail on a peer, or if it fails here and a peer has since passed its
+        check.
+        """
         failing = {
             (node, name)
             for node, report in self.view.peers.items()
@@ -307,10 +317,11 @@ class Instances:
         own = self._cluster.known_node
         for alias, parameters in aliases.of_service(self.configuration.settings.aliases, port).items():
             if own in nodes:
-                # The monitor also updates this node's attribute. Without an interval, it ignores the health lease.
+                # Run the alias's monitor, which removes this node's records and updates this node's attribute. A
+                # monitor without an interval is not skipped because of a health lease.
                 aliases.start_action(self._cluster, alias, "monitor", parameters)
             if nodes - {own}:
-                context = Context(
+                context = ActionContext(
                     self._host, self._log, instance=alias, action="monitor", timeout=aliases.TIMEOUT, node=own
                 )
                 withdrawn = partial(self.removable_peers, alias, port)

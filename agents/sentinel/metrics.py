@@ -11,7 +11,7 @@ from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from quorate.agents.capacity import RULES, Reading, Unmeasured, code_of_shortage
+from quorate.agents.capacity import RULES, Reading, Unmeasured, code_of_warning
 from quorate.agents.common.engine import Request
 from quorate.agents.sentinel.decide.reports import NOT_READY, UNKNOWN
 from quorate.agents.sentinel.decide.rule import WINDOW
@@ -62,10 +62,13 @@ class Metrics(Collector):
                 yield Code.NOT_VERIFIED, node, resource
         for reading in self.readings:
             if isinstance(reading, Reading) and reading.warning(time.time()):
-                yield code_of_shortage(reading.kind, reading.value), node, reading.subject
+                yield code_of_warning(reading.kind, reading.value), node, reading.subject
 
     def _causes_on_any_node(self) -> Iterator[tuple[Code, str, str]]:
-        """A node that hangs cannot be scraped, so its peers export what they know about it."""
+        """Yield the code, node and service of each problem that the sentinels have found on any node.
+
+        A node that hangs cannot be scraped, so its peers export what they know about it.
+        """
         majority = self.status.get("majority", {})
         for finding in majority.get("findings", ()):
             yield code_of_finding(finding["service"]), finding["node"], finding["service"]

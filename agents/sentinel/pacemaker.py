@@ -11,7 +11,7 @@ from quorate.lib.system.attributes import ENVIRONMENT
 from quorate.lib.system.cib import fencing_enabled, primitive_and_parents, unmanaged_reason
 from quorate.lib.system.host import Result
 
-# Seconds.
+# The timeouts in seconds for reading the CIB, for reporting a failure, and for getting this node's name.
 QUERY_TIMEOUT = 5.0
 REPORT_TIMEOUT = 10.0
 NAME_TIMEOUT = 5.0
@@ -38,7 +38,7 @@ class Cluster:
     """Access to the local cluster through Pacemaker's command-line tools, which are searched for in *path*."""
 
     def __init__(self, path: str = ENVIRONMENT["PATH"]) -> None:
-        # Do not inherit the OCF variables: see ENVIRONMENT.
+        # Run the tools without the agent's OCF variables, which would make attrd_updater query only one node.
         self._env = {**ENVIRONMENT, "PATH": path}
         self._node = ""
 

@@ -20,7 +20,7 @@ from quorate.lib.system.addresses import family
 CLIENT_TIMEOUT = 1.0
 # Further clients wait in the listen backlog.
 MAX_CLIENTS = 16
-# Bytes.
+# The maximum size of a request, in bytes.
 MAX_REQUEST_SIZE = 4096
 
 
@@ -38,7 +38,7 @@ class Client:
     response: bytes = b""
 
 
-class Server:
+class PolledServer:
     """A listening socket that is driven by the caller's poll loop.
 
     *is_complete* returns whether a request has been fully received, and *respond* returns its response. The loop must
@@ -109,7 +109,7 @@ class Server:
             except (BlockingIOError, ConnectionAbortedError):
                 return
             except OSError:
-                # Out of descriptors: stop accepting until the next expire().
+                # This process is out of file descriptors, so stop accepting connections until the next expire().
                 break
             connection.setblocking(False)
             fd = connection.fileno()
@@ -146,7 +146,7 @@ def listen_unix(path: str) -> socket.socket:
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     try:
         _remove_stale_socket(path)
-        # A chmod after bind would leave a window in which any user could connect.
+        # Set the mode through the umask. A chmod after bind would leave a moment in which any user could connect.
         umask = os.umask(0o177)
         try:
             listener.bind(path)
@@ -175,7 +175,7 @@ def _remove_stale_socket(path: str) -> None:
             os.unlink(path)
         return
     except OSError:
-        # The backlog is full: the owner is hung but alive.
+        # The socket's backlog is full, so the process that owns the socket is hung but alive.
         pass
     finally:
         connection.close()

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from quorate.agents.sentinel.decide.state_machine import Incident, StateMachine
+from quorate.lib.table import aligned
 from quorate.lib.untrusted import printable
 
 VERSION = 1
@@ -102,14 +103,14 @@ def table(status: dict[str, Any]) -> str:
             watched["detail"],
         )
         rows.append(row)
-    lines += _aligned(rows) if len(rows) > 1 else ["no resources are being watched"]
+    lines += aligned(rows) if len(rows) > 1 else ["no resources are being watched"]
     verdicts = sorted(
         (name, node, report["state"], "withdrawn" if report["withdrawn"] else "in service", report["reason"])
         for node, reports in status["readiness"].items()
         for name, report in reports.items()
     )
     if verdicts:
-        lines += ["", *_aligned([("INSTANCE", "NODE", "READINESS", "TRAFFIC", "REASON"), *verdicts])]
+        lines += ["", *aligned([("INSTANCE", "NODE", "READINESS", "TRAFFIC", "REASON"), *verdicts])]
     majority = status.get("majority", {})
     for finding in majority.get("findings", ()):
         limit = f". Only reported, because {finding['obstacle']}" if finding["obstacle"] else ""
@@ -123,15 +124,10 @@ def table(status: dict[str, Any]) -> str:
             f"  {format_time(failure['at'])}  {failure['instance']}: {failure['reason']} ({failure['outcome']})"
             for failure in status["reports"]
         ]
-    # The reasons come from other nodes, and quote what a service has answered.
+    # Remove control characters, because the reasons come from other nodes, and quote what a service has answered.
     return "\n".join(map(printable, lines)) + "\n"
 
 
 def _describe_step(finding: dict[str, Any]) -> str:
     what = f"{finding['service']} on {finding['node']}" if finding["service"] else finding["node"]
     return f"{finding['step']} {what}, by {' and '.join(finding['witnesses'])}: {finding['evidence']}"
-
-
-def _aligned(rows: Sequence[Sequence[str]]) -> list[str]:
-    widths = [max(map(len, column)) for column in zip(*rows, strict=False)]
-    return ["  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=False)).rstrip() for row in rows]

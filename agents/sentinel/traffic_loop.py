@@ -1,7 +1,7 @@
-"""The traffic loop: measure the peers, exchange reports with them, decide, and act. It waits for nothing else.
+"""The traffic loop: measure the peers, exchange reports with them, decide, and act. The loop never blocks on I/O.
 
 One thread runs it, and owns its state. Other threads leave their requests in a queue, and read the latest
-:class:`.instances.View`.
+:class:`.instances.TrafficView`.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ from quorate.agents.sentinel.act.lost_nodes import LostNodeHandler
 from quorate.agents.sentinel.address_keeper import AddressKeeper
 from quorate.agents.sentinel.background import Tasks
 from quorate.agents.sentinel.decide import majority, readiness, rule
-from quorate.agents.sentinel.decide.reports import NEVER, WHOLE_NODE, NodeReport, Situation, Step
+from quorate.agents.sentinel.decide.reports import NEVER, WHOLE_NODE, EscalationStep, NodeReport, Situation
 from quorate.agents.sentinel.enforcer import Enforcer
-from quorate.agents.sentinel.instances import Instances, View
+from quorate.agents.sentinel.instances import Instances, TrafficView
 from quorate.agents.sentinel.observe.exchange import Exchange, read_key
 from quorate.agents.sentinel.observe.links import Links
 from quorate.agents.sentinel.observe.plans import Planner
@@ -33,23 +33,29 @@ from quorate.agents.sentinel.observe.probes import INTERVAL
 from quorate.agents.sentinel.observe.sampler import Sampler
 from quorate.agents.sentinel.options import Options
 from quorate.agents.sentinel.pacemaker import Cluster
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf import Log
 from quorate.lib.system.addresses import lookup
 
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
 CALM_INTERVAL = 0.7
-"""Seconds after which the next sample leads to a decision and a report in any case."""
+"""If nothing changes, the first sample after this many seconds triggers a routine decision and report."""
 SILENT_AFTER = 1.6
 """Seconds without a datagram after which a peer's measurements and votes no longer count."""
 PEER_BLOCK_TIMEOUT = 8.0
-"""The most seconds to wait until the peers have blocked a lost node. The brokers soon time it out by themselves."""
+"""The maximum seconds to wait until the peers have blocked a lost node.
+
+Waiting longer is useless, because the brokers soon notice the loss by their own timeout.
+"""
 PEER_POLL_INTERVAL = 0.05
 
 
 class TrafficLoop:
-    """Call :meth:`start` and later :meth:`close`. Without peers or a readiness port, it decides nothing."""
+    """The sentinel's traffic loop. Call :meth:`start` and later :meth:`close`.
+
+    Without peers or a readiness port, the loop decides nothing.
+    """
 
     def __init__(self, host: Host, log: Log, *, instances: Instances, cluster: Cluster, options: Options) -> None:
         self._host = host
@@ -102,7 +108,8 @@ class TrafficLoop:
                 self._log_once(f"Unexpected error in the traffic loop\n{traceback.format_exc()}")
                 clock.sleep(INTERVAL / 5)
             if now >= sample_at:
-                # The requests are sent at multiples of INTERVAL, so one that is unanswered here has just become late.
+                # Take the next sample shortly before a multiple of INTERVAL. Probes are sent at those multiples, so a
+                # probe that is still unanswered at the sample has just become late.
                 sample_at = now + INTERVAL - (now - 0.9 * INTERVAL) % INTERVAL + 0.001
 
     def _wait(self, seconds: float) -> bool:
@@ -123,7 +130,7 @@ class TrafficLoop:
             alone = Situation(now=now, node=self._cluster.known_node, nodes=(), reports={}, lost=self._lost)
             services = self._instances.configuration.settings.services
             withdrawn = readiness.withdrawn_pairs(alone, self._judgement, (), recent={}, services=services)
-            self._instances.follow(View(situation=alone, withdrawn=withdrawn))
+            self._instances.follow(TrafficView(situation=alone, withdrawn=withdrawn))
             return
         exchange.receive()
         if is_sample_due:
@@ -132,17 +139,22 @@ class TrafficLoop:
             view = self._decide(now, exchange)
             self._report(now, exchange, is_due=is_woken or is_sample_due)
             self._act(view)
-        # The peers compare their own samples with these, so outdated ones would make a shared delay look like theirs.
+        # Report late samples at once. With outdated samples from this node, a peer would mistake a delay that all nodes
+        # share for a fault of its own.
         if is_sample_due and any(each.is_current and each.seconds > INTERVAL for each in self._own.lateness.values()):
             self._report(now, exchange, is_due=self._sent_at < now)
 
     def _is_decision_due(self, now: float, exchange: Exchange, *, is_sample_due: bool) -> bool:
-        """Deciding once a second is enough while nothing changes, which saves most of the loop's CPU time."""
+        """Return whether the loop must decide now.
+
+        While no report changes, one decision a second is enough, which saves most of the loop's CPU time.
+        """
         known = self._essentials
         reports = {"": self._own, **exchange.reports(SILENT_AFTER)}
         self._essentials = {node: majority.essentials(report) for node, report in reports.items()}
         is_urgent = bool(self._judgement.to_confirm or self._own.stand_ins)
-        # A decision on a peer's news sends no report, and this node must not fall silent while such news keeps coming.
+        # Also count the time since this node last sent a report, because a decision that was triggered by a peer's
+        # report does not send one.
         is_routine_due = now - min(self._decided_at, self._sent_at) >= CALM_INTERVAL
         return self._essentials != known or (is_sample_due and (is_urgent or is_routine_due))
 
@@ -155,7 +167,7 @@ class TrafficLoop:
         present = {node: address for node, address in exchange.addresses.items() if node not in self._absent}
         self._own = replace(self._own, lateness=self._sampler.sample(now, instances.engines(), present, further))
 
-    def _decide(self, now: float, exchange: Exchange) -> View:
+    def _decide(self, now: float, exchange: Exchange) -> TrafficView:
         settings = self._instances.configuration.settings
         situation = self._situation(now, exchange)
         self._decided_at = now
@@ -173,19 +185,22 @@ class TrafficLoop:
         situation = replace(situation, reports={**situation.reports, situation.node: self._own})
         recent = {node: last.datagram.report for node, last in exchange.last_received(rule.WINDOW).items()}
         withdrawn = readiness.withdrawn_pairs(situation, judgement, findings, recent=recent, services=settings.services)
-        return View(
+        return TrafficView(
             situation=situation, judgement=judgement, peers=exchange.reports(), findings=findings, withdrawn=withdrawn
         )
 
     def _report(self, now: float, exchange: Exchange, *, is_due: bool) -> None:
-        """Send the report if it *is_due* or has news. A mere answer to a peer's would go back and forth for ever."""
+        """Send this node's report if it *is_due* or has changed.
+
+        The sentinels would exchange reports endlessly if each one answered every report.
+        """
         essentials = majority.essentials(self._own)
         if is_due or essentials != self._sent:
             exchange.send(self._own)
             self._sent, self._sent_at = essentials, now
         self._essentials[""] = essentials
 
-    def _act(self, view: View) -> None:
+    def _act(self, view: TrafficView) -> None:
         assert self._exchange
         instances = self._instances
         situation, settings = view.situation, instances.configuration.settings
@@ -202,11 +217,12 @@ class TrafficLoop:
         self._decisions.follow(situation, view.judgement)
         self._plan_probes(view, self._exchange)
 
-    def _plan_probes(self, view: View, exchange: Exchange) -> None:
+    def _plan_probes(self, view: TrafficView, exchange: Exchange) -> None:
         instances, planner = self._instances, self._planner
         present = {node: address for node, address in exchange.addresses.items() if node not in self._absent}
         holders = self._addresses.peers_to_test(view.situation, instances.configuration.settings.addresses)
-        # The peers refuse the requests of a node that they have withdrawn, which says nothing about them.
+        # If the peers have withdrawn this node, they refuse its requests on purpose. Those refusals must not count as
+        # failures of the peers.
         expects_answers = not any(
             (penalty.finding.node, penalty.finding.service) == (view.situation.node, WHOLE_NODE)
             for report in view.situation.reports.values()
@@ -229,7 +245,7 @@ class TrafficLoop:
             pardons=frozenset(service for service, at in self._pardons.items() if now - at < rule.WINDOW),
             holds=self._addresses.holds,
             connected=self.lost_nodes.connected,
-            # A sentinel that has stalled must not count its own old vote.
+            # Drop this sentinel's own votes if its last decision is old, as it is after the sentinel has stalled.
             votes=self._own.votes if now - self._decided_at <= SILENT_AFTER else (),
         )
         can_fence = self._instances.configuration.settings.can_fence
@@ -278,14 +294,14 @@ class TrafficLoop:
         self._exchange = exchange
         return exchange
 
-    def _log_changes(self, before: View, view: View) -> None:
+    def _log_changes(self, before: TrafficView, view: TrafficView) -> None:
         known = {(each.node, each.service, each.step, each.obstacle) for each in before.findings}
         for finding in view.findings:
             if (finding.node, finding.service, finding.step, finding.obstacle) not in known:
                 what = f"{finding.service} on {finding.node}" if finding.service else finding.node
                 if finding.obstacle:
                     self._log.warning(f"The majority cannot {finding.step} {what}, because {finding.obstacle}")
-                elif finding.step is Step.WITHDRAW:
+                elif finding.step is EscalationStep.WITHDRAW:
                     self._log.warning(f"The majority withdraws {what}: {finding.evidence}")
         if before.findings and not view.findings:
             self._log.info("The majority no longer withdraws anything")
@@ -370,7 +386,7 @@ class TrafficLoop:
         self._request(lambda: self._pardons.update({service: self._host.clock.monotonic()}))
 
     def clear_history(self) -> None:
-        """End this sentinel's penalties as soon as their nodes are well, and forget the closed decisions."""
+        """End this sentinel's withdrawals and bans once their nodes answer in time, and forget closed decisions."""
 
         def change() -> None:
             self._judgement = majority.pardoned(self._judgement, self._host.clock.monotonic())

@@ -57,8 +57,8 @@ def table_body(guards: Iterable[PortGuard], settings: TcpSettings) -> str:
 
     merged = _merge(guards)
     for guard in merged:
-        # Matching every packet also ends a connection that is older than the rules. On an ephemeral port, that would
-        # break unrelated connections.
+        # The rules normally match every packet, so that they also end connections that existed before the rules. On an
+        # ephemeral port, such rules would also break unrelated outgoing connections.
         is_ephemeral = guard.protocol == "tcp" and guard.port >= settings.first_ephemeral_port
         requests = [f"{_SYN.format('!=')} return"] if is_ephemeral else []
         replies = [f"{_SYN_ACK.format('!=')} return"] if is_ephemeral else []
@@ -81,7 +81,7 @@ def table_body(guards: Iterable[PortGuard], settings: TcpSettings) -> str:
 def _merge(guards: Iterable[PortGuard]) -> list[PortGuard]:
     """Return one guard for each port, which admits whatever one of that port's *guards* admits.
 
-    So the guard of a resource that was renamed or deleted cannot block its successor.
+    So the leftover guard of a renamed or deleted resource cannot block a new resource that uses the same port.
     """
     merged: dict[tuple[int, str], PortGuard] = {}
     for guard in guards:
@@ -109,8 +109,9 @@ def _servers_only(guard: PortGuard, settings: TcpSettings) -> list[str]:
     rules = _unless("saddr", guard.addresses) if guard.addresses else []
     rules += [f"meta skuid {_set(guard.servers)} return", f"meta skuid != {_set(guard.servers)} drop"]
     if guard.protocol == "tcp" and not settings.always_sends_cookies:
-        # The remaining packets have no owner. A SYN cookie is one, and any listener gets cookies by having a full
-        # backlog. A port that is open to all hosts needs them against a flood.
+        # The remaining packets belong to no account. A SYN cookie is such a packet, and any account's listener can make
+        # the kernel send cookies by filling its backlog. So drop the cookies. A port that is open to all hosts keeps
+        # them for remote clients, as a defence against SYN floods.
         rules.append(f"{'' if guard.members else 'oif lo '}{_SYN_ACK.format('==')} drop")
     return rules
 

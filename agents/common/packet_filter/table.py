@@ -1,13 +1,14 @@
 """Load the packet filter, and have :mod:`.holder` keep it against a flush of the host's firewall.
 
-Only a new holder can change the rules, and the table ends with the old one. So an ordinary copy of the new table is
-loaded first, and deleted last.
+The rules can be changed only by starting a new holder process, and the kernel deletes the table when the old holder's
+socket is closed. So an ordinary copy of the new table is loaded first, and deleted last.
 
 Invariants:
 
 * During a change, the old or the new rules are in force at every moment.
 * Rules that the kernel refuses change nothing.
 * If no holder starts, the copy stays. It protects the ports until a flush.
+* With systemd, the last rules are in force again before a boot configures the network.
 """
 
 from __future__ import annotations
@@ -17,8 +18,8 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 
+from quorate.agents.common.filter_record import FILTER_RECORD, TABLE, Record
 from quorate.agents.common.packet_filter import holder
-from quorate.agents.common.packet_filter.record import FILTER_RECORD, TABLE, Record
 from quorate.agents.common.packet_filter.rules import PortGuard, TcpSettings, table_body
 from quorate.lib.ocf.declare import StateFile
 from quorate.lib.ocf.supervised import LOG_DIR
@@ -31,11 +32,11 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
-COPY = f"{TABLE}_copy"
+COPY = "quorate_filter_copy"
 UNIT = "quorate-filter"
 DEFAULT_FIRST_EPHEMERAL_PORT = 32768
 COMMAND_NOT_FOUND = 127
-# Seconds.
+# Seconds for one run of nft.
 NFT_TIMEOUT = 8.0
 HOLDER_TIMEOUT = 8.0
 POLL_INTERVAL = 0.02
@@ -45,6 +46,12 @@ FILTER_RULES = StateFile(
     purpose="The rules that `quorate-filter.service` loads.",
     lifetime="Until no resource has the parameter packet_filter.",
     if_lost="The unit cannot restart until the next monitor has written them again.",
+)
+FILTER_SAVED = StateFile(
+    "/var/lib/quorate/packet-filter/{name}",
+    purpose="Copies of `packet-filter.nft` and of each `ID.packet-filter`, which `quorate-filter.service` restores.",
+    lifetime="As long as the originals, but across boots.",
+    if_lost="After the next boot, the packet filter is missing until Pacemaker's first probe.",
 )
 FILTER_LOCK = StateFile(
     "{run}/packet-filter.change",
@@ -61,14 +68,17 @@ FILTER_HOLDER = StateFile(
 
 
 class NotHeld(OcfError):
-    """The rules are in force, but a flush would remove them."""
+    """The packet filter is in force, but no holder process owns its table, so ``nft flush ruleset`` would remove it."""
 
     def __init__(self, cause: str) -> None:
         super().__init__(ERR_GENERIC, f"The packet filter would not survive a flush: {cause}")
 
 
 class FilterTable:
-    """Changes the part of resource *instance* in the table before the *deadline*. Methods raise OcfError or OSError."""
+    """Changes the rules of resource *instance* in the node's nftables table, before the *deadline*.
+
+    The methods raise OcfError or OSError.
+    """
 
     def __init__(self, host: Host, instance: str, deadline: Deadline) -> None:
         self._host = host
@@ -86,6 +96,7 @@ class FilterTable:
                 self._files.write(path, Record(peers, "", json.dumps(guards)).encode())
                 raise
             self._files.write(path, Record(peers, inputs, json.dumps(guards)).encode())
+            self._save_for_boot()
 
     def remove_guards(self) -> None:
         """Open the resource's ports, and delete its record."""
@@ -93,14 +104,29 @@ class FilterTable:
             with suppress(NotHeld):
                 self._load(list(self._guards_of_others()))
             self._files.remove(FILTER_RECORD.path(self._instance))
+            self._save_for_boot()
+
+    def _save_for_boot(self) -> None:
+        """Update FILTER_SAVED. A full or read-only disk must not prevent a start, and the next start tries again."""
+        if not systemd.is_booted(self._host):
+            return
+        with suppress(OSError):
+            self._files.make_dir(FILTER_SAVED.directory(name=""), 0o700)
+            for path in (FILTER_RECORD.path(self._instance), FILTER_RULES.path()):
+                saved = FILTER_SAVED.path(name=path.rpartition("/")[2])
+                if not (content := self._content(path)):
+                    self._files.remove(saved)
+                elif content != self._content(saved):
+                    self._files.write(saved, content)
 
     @contextmanager
     def _locked(self) -> Iterator[None]:
         self._files.make_dir(FILTER_LOCK.directory(), 0o700)
-        while (unlock := self._files.try_lock(FILTER_LOCK.path())) is None:
-            if self._deadline.passed():
-                raise OcfError(ERR_GENERIC, "Another resource is still changing the packet filter")
-            self._host.clock.sleep(POLL_INTERVAL)
+        for _ in self._deadline.polls(POLL_INTERVAL):
+            if (unlock := self._files.try_lock(FILTER_LOCK.path())) is not None:
+                break
+        else:
+            raise OcfError(ERR_GENERIC, "Another resource is still changing the packet filter")
         try:
             yield
         finally:
@@ -115,20 +141,21 @@ class FilterTable:
 
     def _load(self, guards: list[PortGuard]) -> None:
         body = table_body(guards, self._tcp_settings())
-        # In 0.4.0, Galera had a table of its own, which would keep rejecting an added node.
+        # Also remove the separate table that Galera's agent had in 0.4.0. That table would keep rejecting an added
+        # node.
         removal = _removal(COPY) + _removal(f"quorate-{self._instance}")
         if not body:
             self._files.remove(FILTER_RULES.path())
             self._stop_holder()
             self._run_nft(removal)
             return
-        script = f"table inet {TABLE} {{\nflags owner\n{body}}}\n".encode()
-        if not (self._is_held() and self._held_script() == script):
+        if not (self._is_held() and self._content(FILTER_RULES.path()) == body.encode()):
             self._run_nft(f"{removal}table inet {COPY} {{\n{body}}}\n")
             try:
-                # The file must never describe rules that a running holder does not have.
+                # Stop the holder before writing the rules file, which must never list rules that the running holder
+                # lacks.
                 self._stop_holder()
-                self._files.write(FILTER_RULES.path(), script)
+                self._files.write(FILTER_RULES.path(), body.encode())
                 self._start_holder()
             except OcfError as error:
                 raise NotHeld(error.reason) from None
@@ -137,8 +164,8 @@ class FilterTable:
     def _is_held(self) -> bool:
         return bool(self._host.nftables_snapshot(TABLE))
 
-    def _held_script(self) -> bytes:
-        return self._files.read(FILTER_RULES.path()) if self._files.exists(FILTER_RULES.path()) else b""
+    def _content(self, path: str) -> bytes:
+        return self._files.read(path) if self._files.exists(path) else b""
 
     def _tcp_settings(self) -> TcpSettings:
         first_port = self._sysctl("ip_local_port_range", DEFAULT_FIRST_EPHEMERAL_PORT)
@@ -156,7 +183,7 @@ class FilterTable:
         if result.rc == COMMAND_NOT_FOUND:
             raise OcfError(ERR_INSTALLED, "nft is missing, but the packet filter needs it: install nftables")
         if result.rc:
-            # The other lines quote and underline the rule.
+            # Report only the first line of nft's error. The other lines quote and underline the rule.
             cause = result.err.partition("\n")[0].rpartition("Error: ")[2] or result.last_line()
             raise OcfError(ERR_GENERIC, f"nft cannot load the packet filter: {cause}")
 
@@ -169,12 +196,15 @@ class FilterTable:
             record = PidRecord.decode(self._files.read(FILTER_HOLDER.path()))
             if record and read_recorded_process(self._host, record):
                 self._host.kill(record.pid, SIGKILL)
-        self._wait_until(lambda: not self._is_held(), f"another process owns the table {TABLE}")
+        self._wait_until(lambda: not self._is_held(), f"another process owns the table {TABLE.strip()}")
 
     def _start_holder(self) -> None:
         if systemd.is_booted(self._host):
             systemd.Unit(self._host, UNIT).control(self._deadline, "start")
             self._wait_until(self._is_held, f"see 'journalctl -u {UNIT}'")
+            # The unit is never disabled again, because it does nothing at boot if no rules are saved.
+            enable = ["systemctl", "enable", "--no-reload", f"{UNIT}.service"]
+            self._host.run(enable, timeout=self._deadline.at_most(HOLDER_TIMEOUT))
             return
         log = f"{LOG_DIR}/{UNIT}.out"
         self._files.make_dir(LOG_DIR, 0o750)
@@ -185,13 +215,12 @@ class FilterTable:
         self._wait_until(self._is_held, f"see {log}")
 
     def _wait_until(self, condition: Callable[[], bool], failure: str) -> None:
-        deadline = self._deadline.within(HOLDER_TIMEOUT)
-        while not condition():
-            if deadline.passed():
-                raise OcfError(ERR_GENERIC, failure)
-            self._host.clock.sleep(POLL_INTERVAL)
+        for _ in self._deadline.within(HOLDER_TIMEOUT).polls(POLL_INTERVAL):
+            if condition():
+                return
+        raise OcfError(ERR_GENERIC, failure)
 
 
 def _removal(table: str) -> str:
-    # Deleting a missing table is an error, and `destroy` needs Linux 6.3.
+    # Add the table before deleting it, because deleting a missing table is an error, and `destroy` needs Linux 6.3.
     return f"add table inet {table}\ndelete table inet {table}\n"

@@ -17,7 +17,10 @@ if TYPE_CHECKING:
     from typing import Protocol
 
     class Files(Protocol):
-        """The part of the host's files that is needed. The drill has copies of them instead."""
+        """The file operations that reading Apache's configuration needs.
+
+        The drill supplies copies of the host's files.
+        """
 
         def read(self, path: str) -> bytes: ...
         def listdir(self, path: str) -> list[str]: ...
@@ -26,7 +29,7 @@ if TYPE_CHECKING:
 
 WORD = re.compile(r"""(?:"[^"]*"|'[^']*'|\S)+""")
 VARIABLE = re.compile(r"\$\{(\w+)\}")
-# The distributions' placeholder page is here.
+# The document roots that hold only a distribution's placeholder page.
 DEFAULT_DOCUMENT_ROOTS = ("", "/var/www", "/var/www/html")
 
 
@@ -111,7 +114,8 @@ class Config:
         """Return the daemon process group of *mount*, or "" if it is embedded in Apache's workers."""
         groups = {**self.main.process_groups, **mount.virtual_host.process_groups}
         subjects = {"": "/", "directory": f"{mount.script}/", "location": f"{mount.prefix}/"}
-        # Sections are merged in the order in which these keys sort.
+        # Apache applies the last matching section in its merge order, which is the sort order of these (kind, path)
+        # keys.
         matching = [(kind, path) for kind, path in groups if subjects[kind].startswith(f"{path}/")]
         group = mount.process_group or groups.get(max(matching, default=("", "")), "")
         return group if group in self.daemons else ""

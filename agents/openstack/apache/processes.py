@@ -28,7 +28,7 @@ def main_processes(host: Host, binary: str, config: str) -> list[Process]:
     parents = {process.parent for process in everything}
     mains = []
     for process in sorted(everything, key=lambda candidate: candidate.start):
-        # Commands such as 'apache2 -t' have no children.
+        # Skip processes without children, because they are commands such as 'apache2 -t' and not servers.
         if process.pid not in parents or not ownership.runs_as(host, process.pid, (0,)):
             continue
         argv = ownership.read_proc(host, process.pid, "cmdline").decode(errors="replace").split("\0")

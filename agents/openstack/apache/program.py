@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 # Replaces Debian's default lock directory, whose name any user can take because /run/lock is world-writable.
 LOCK_DIR = "/run/apache2/quorate-lock"
-# exec preserves the pid that the agent has recorded.
+# This script sources the envvars file and then runs Apache. exec preserves the pid that the agent has recorded.
 SOURCE_AND_RUN = (
     'APACHE_CONFDIR=${1%/*}; [ ! -e "$1" ] || . "$1"; '
     'case $APACHE_LOCK_DIR in /var/lock/*|/run/lock/*) APACHE_LOCK_DIR=$2;; esac; shift 2; exec "$@"'
@@ -76,7 +76,7 @@ class Program:
             return
         servers = running_programs(host, (self.binary, "apache2", "httpd"), "root")
         executable = host.file_id(f"/proc/{pid}/exe")
-        # mod_perl changes the process name.
+        # Recognise Apache by its executable too, because mod_perl changes the process name.
         is_our_binary = bool(executable) and executable == host.file_id(self.binary)
         if not is_our_binary and all(server.pid != pid for server in servers):
             host.files.remove(path)

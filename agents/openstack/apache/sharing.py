@@ -7,13 +7,13 @@ Invariants, which hold whenever the lock is free:
 - A stopped resource has a *marker* for each of its WSGI scripts while the server runs. Apache tests for the marker on
   every request and then responds with 503. Disabling the site instead would need a reload, which makes mod_wsgi restart
   all other applications and abort their requests.
-- No marker outlives the agent's stop of the server, so an Apache that is then started manually serves everything.
+- When the agent stops the server, it removes all markers, so an Apache that is then started manually serves everything.
 """
 
 from __future__ import annotations
 
+from quorate.lib.ocf.daemon import POLL_INTERVAL
 from quorate.lib.ocf.declare import PID_FILE, RUN_DIR, ServiceFile, StateFile
-from quorate.lib.ocf.startup import POLL_INTERVAL
 from quorate.lib.system.process import PidRecord
 
 TYPE_CHECKING = False
@@ -37,7 +37,7 @@ APACHE_LOCK = StateFile(
     lifetime="The lock ends with its holder. The file stays.",
     if_lost="One resource could stop Apache while another starts in it.",
 )
-# Apache's workers cannot search RUN_DIR.
+# These marker files are outside RUN_DIR, which Apache's workers cannot enter.
 APPLICATION_STOPPED = StateFile(
     "/run/quorate-stopped/{config}{script}",
     purpose="Makes Apache answer 503 for the script of a stopped resource. It is empty unless the application has run "
@@ -54,7 +54,7 @@ APACHE_RULE = ServiceFile(
 
 
 class SharedState:
-    """The view of resource *instance* on the Apache with configuration file *config*. Changes raise OSError."""
+    """The shared state of the Apache that reads *config*, for resource *instance*. Changes raise OSError."""
 
     def __init__(self, host: Host, instance: str, config: str) -> None:
         key = "".join(
@@ -68,7 +68,7 @@ class SharedState:
         self._unlock: Callable[[], None] | None = None
 
     def rule(self) -> bytes:
-        """Return the Apache configuration that honours the markers."""
+        """Return the Apache configuration that answers 503 for each WSGI script that has a marker file."""
         marker = APPLICATION_STOPPED.path(config=self._key, script="%{REQUEST_FILENAME}")
         return (
             "# Written by a Quorate resource agent, to stop one application while Apache serves the others.\n"
@@ -81,11 +81,11 @@ class SharedState:
     def lock(self, deadline: Deadline) -> bool:
         """Exclude the other resources' starts and stops until :meth:`unlock` or exit. Return false on timeout."""
         self._make_directory()
-        while not self._unlock and not deadline.passed():
-            self._unlock = self._files.try_lock(APACHE_LOCK.path(config=self._key))
-            if not self._unlock:
-                self._host.clock.sleep(POLL_INTERVAL)
-        return bool(self._unlock)
+        for _ in deadline.polls(POLL_INTERVAL):
+            self._unlock = self._unlock or self._files.try_lock(APACHE_LOCK.path(config=self._key))
+            if self._unlock:
+                return True
+        return False
 
     def unlock(self) -> None:
         """Release the lock if it is held."""

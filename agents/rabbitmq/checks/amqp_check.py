@@ -22,20 +22,17 @@ from quorate.lib.system.disk import DiskProbe
 from quorate.lib.system.secret_file import read_private
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from quorate.agents.rabbitmq.server.broker import MayChange
+    from quorate.lib.ocf.supervised import Processes
     from quorate.lib.system.host import Host
-    from quorate.lib.system.process import Process
 
 
 # Seconds for closing a connection.
 CLOSE_TIMEOUT = 0.5
-# Seconds between two counts of the peers, which read all of /proc/net/tcp.
+# Seconds between two counts of the connections to the peers. Each count reads all of /proc/net/tcp.
 COUNT_INTERVAL = 15.0
 # Seconds after which a queue that confirms nothing is replaced, once a peer has left.
 FAILOVER_TIME = 0.75
-# Seconds after which such a queue is replaced in any case.
+# Seconds after which a queue that confirms nothing is replaced, even if no peer has left.
 STUCK_TIME = 15.0
 # Seconds after which a working queue is replaced, because nothing else repairs its missing replicas.
 QUEUE_LIFETIME = 600.0
@@ -43,36 +40,36 @@ QUEUE_LIFETIME = 600.0
 LOST_ROUTES = "The broker has lost bindings or queues from its tables, so it drops confirmed messages until it restarts"
 
 
-class ReadinessCheck:
+class BrokerReadiness:
     """Checks *broker* over one connection, because RabbitMQ logs each new one. The results go to *gauges*.
 
-    The check declares its own queue, which this broker leads. The sentinel's is replicated like OpenStack's, so a slow
-    mirror delays it. Any other is exclusive, because a monitor must not restart this broker for a slow peer.
+    The check declares its own queue, which this broker leads. The sentinel's queue is replicated like OpenStack's
+    queues, so a slow mirror delays it. Any other caller uses an exclusive queue, because a monitor must not restart
+    this broker for a slow peer.
     RabbitMQ does not store a transient queue's messages, which is why the disk is checked separately.
 
     Only the sentinel's queue has a route (see :mod:`quorate.lib.probes.amqp`). A route is tested once more before it is
     replaced, also after a reconnect or the sentinel's restart. Once it is lost, every check fails until the broker's
-    Erlang VM, which *main_process* returns, has restarted.
+    Erlang VM, the main one of *processes*, has restarted.
     """
 
     def __init__(
         self,
         broker: Broker,
-        may_change: MayChange,
         gauges: dict[str, float],
-        main_process: Callable[[], Process | None],
+        processes: Processes,
     ) -> None:
         self._broker = broker
-        self._may_change = may_change
         self._gauges = gauges
         self._disk = DiskProbe(broker.env().directory)
         self._is_sentinel = broker.context.action == ACTION
-        self._session: amqp.Session | None = None
-        self._route = RouteRecord(broker.state.route, main_process)
+        self._session: amqp.AmqpSession | None = None
+        self._route = RouteRecord(broker.state.route, processes)
         self._last_working_queue = ""
         self._count_at = 0.0
         self._user = ""
-        # The links to the peers: at the last count, and when the queue was declared or last worked.
+        # The TCP connections to the peer brokers: _links at the last count, and _working_links when the test queue was
+        # declared or last worked.
         self._links: set[str] = set()
         self._working_links: set[str] = set()
         self._late_since: float | None = None
@@ -80,14 +77,15 @@ class ReadinessCheck:
 
     def run(self, deadline: Deadline) -> None:
         """See :meth:`Daemon.check_readiness`."""
-        if not self._may_change("send a test message"):
+        if not self._broker.may_change("send a test message"):
             raise Unverified("Messages are not verified while the resource is unmanaged")
         self._count_members()
         if self._route.is_lost():
             raise LocalFault(LOST_ROUTES)
-        # Each step gets time of its own, so that it is not blamed for the slowness of the one before.
+        # Each step gets a minimum of time, so that a slow step does not make the next step time out.
         at_least = deadline.length / 2
-        # A monitor could not exit during a stall that all nodes share, and its timeout would restart every broker.
+        # A monitor does not test the disk. If the disks of all nodes stalled, no monitor could exit, and Pacemaker
+        # would restart every broker.
         if self._broker.context.action != "monitor":
             require_working_disk(self._disk, max(deadline.remaining(), at_least))
         self._send_message(Deadline(deadline.clock, max(deadline.remaining(), at_least)))
@@ -147,7 +145,7 @@ class ReadinessCheck:
         """Get a message through the current queue, or through a new one. Raises HealthCheckError or Unverified."""
         if self._session is None and self._is_sentinel and self._route.is_from_running_broker():
             self._session = self._connect(self._login(credentials_file), self._route.queue, deadline, is_declared=True)
-            # Another broker may lead that queue by now.
+            # Replace the earlier test queue at the next opportunity, because another broker may be its leader by now.
             self._renew_at = 0.0
         if self._session is not None:
             is_delivered = self._try_current_queue(self._session, deadline)
@@ -165,7 +163,7 @@ class ReadinessCheck:
         self._session.round_trip(deadline)
         self._last_working_queue = queue
 
-    def _try_current_queue(self, session: amqp.Session, deadline: Deadline) -> bool:
+    def _try_current_queue(self, session: amqp.AmqpSession, deadline: Deadline) -> bool:
         """Make a round trip. Return False if the queue is gone, stuck, or old and failing. Raises HealthCheckError.
 
         A queue that is only slow is kept, because declaring another one would wait for the same peer.
@@ -194,12 +192,12 @@ class ReadinessCheck:
                 self._count_at = now
                 self._count_members()
 
-    def _connect(self, login: Login, queue: str, deadline: Deadline, *, is_declared: bool) -> amqp.Session:
+    def _connect(self, login: Login, queue: str, deadline: Deadline, *, is_declared: bool) -> amqp.AmqpSession:
         broker = self._broker
         self._user = login.username
         self._working_links = self._links
         previous = self._route.queue
-        return amqp.Session(
+        return amqp.AmqpSession(
             broker.host,
             broker.endpoint(),
             login,
@@ -228,23 +226,26 @@ class ReadinessCheck:
 
 
 def _is_route_deleted(error: HealthCheckError) -> bool:
-    """The queue expires during a long alarm, and an operator can delete any part of the route.
+    """Return whether *error* shows that the test queue's route was deleted, which is not a fault of the broker.
 
-    A queue that is missing for Basic.Get may also be a lost record. The next message tells which it is.
+    The queue expires during a long alarm, and an operator can delete any part of the route. But a queue that is missing
+    for Basic.Get may also mean that the broker has lost the queue's record. The next message shows which.
     """
     return isinstance(error, amqp.Closed) and error.code == spec.NOT_FOUND and error.method != spec.Basic.Get.INDEX
 
 
 def _explain(error: amqp.Closed, user: str) -> OcfError:
     if error.is_about_account:
-        # Clients may have other accounts.
+        # The broker has refused only the check's account. Clients with other accounts may still work, so the result is
+        # unknown.
         fix = f"correct the account in credentials_file, or repair the user {user} with rabbitmqctl"
         return Unverified(f"Messages are not verified: {fix}; {error.detail}")
     if error.code == spec.INTERNAL_ERROR and error.method == spec.Connection.Open.INDEX:
-        # RabbitMQ has given up restarting it (rabbit_reader:is_vhost_alive).
+        # RabbitMQ has given up restarting the virtual host (rabbit_reader:is_vhost_alive).
         return LocalFault(f"A virtual host is down on this broker: {error.detail}")
     if error.code == spec.NOT_FOUND and error.method == spec.Exchange.Declare.INDEX:
-        # Only amqp.BUILT_IN_EXCHANGE is declared passively. Nothing declares it again, so this needs no record.
+        # The missing exchange is amqp.BUILT_IN_EXCHANGE, the only one that the check declares passively. Nothing
+        # creates it again, so every later check fails too, and the loss need not be recorded.
         return LocalFault(f"The broker has lost exchanges from its tables: {error.detail}")
     return OcfError(DEGRADED, f"The broker refused a test message: {error.detail}")
 

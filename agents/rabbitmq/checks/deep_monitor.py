@@ -24,21 +24,22 @@ from quorate.lib.rc import DEGRADED, ERR_GENERIC, OcfError
 from quorate.lib.system.deadline import Deadline
 
 if TYPE_CHECKING:
-    from quorate.agents.rabbitmq.server.broker import MayChange
     from quorate.agents.rabbitmq.server.cluster_status import Status
+    from quorate.lib.ocf.supervised import Processes
 
 
-class Check(StrEnum):
+class CriticalCheck(StrEnum):
     """The checks whose second failure in a row restarts the broker."""
 
     STATUS = "status"
     MESSAGE = "message"
 
 
-# The fraction of the action's time for these checks. On an overloaded node they use all that they get, and the agent
-# needs seconds to start and to exit. If Pacemaker's timeout expired, it would restart a broker that serves.
+# The fraction of the action's time for these checks. On an overloaded node, the checks use all of their time, and the
+# agent needs seconds to start and to exit. If Pacemaker's timeout expired, it would restart a broker that serves.
 TIME_SHARE = 0.85
-# Seconds after an unfinished depth-20 monitor from which one at depth 10 repeats it. Both first run during a start.
+# If a depth-20 monitor runs out of time, a depth-10 monitor repeats its checks after at least this many seconds. The
+# delay is needed because both monitors first run while the node is still starting its services.
 RETRY_DELAY = 30.0
 NO_RETRY = "no retry"
 
@@ -47,25 +48,20 @@ class DeepMonitor:
     """One deep monitor. Its checks return lists of problems, worded for the exit reason.
 
     Args:
-        explain_timeout: See :meth:`Processes.explain_timeout`.
+        processes: The broker's processes, whose load can explain a timeout.
         check_readiness: See :meth:`Daemon.check_readiness`.
-        skipped_changes: Returns whether *may_change* has refused a repair during this action.
     """
 
     def __init__(
         self,
         broker: Broker,
         *,
-        explain_timeout: Callable[[float], tuple[str, bool]],
+        processes: Processes,
         check_readiness: Callable[[Deadline], None],
-        may_change: MayChange,
-        skipped_changes: Callable[[], bool],
     ) -> None:
         self._broker = broker
-        self._explain_timeout = explain_timeout
+        self._processes = processes
         self._check_readiness = check_readiness
-        self._may_change = may_change
-        self._skipped_changes = skipped_changes
         self._host = broker.host
         self._params = broker.params
         self._depth = broker.context.depth
@@ -99,8 +95,8 @@ class DeepMonitor:
         # A delivered message proves that there is no alarm, which makes the cached status sufficient.
         message_sent = bool(cache.status and self._params.text("credentials_file"))
         message_problems = self._check_message() if message_sent else []
-        # None is sent while the resource is unmanaged.
-        message_sent = message_sent and not self._skipped_changes()
+        # No test message is sent while the resource is unmanaged.
+        message_sent = message_sent and not self._broker.context.unmanaged
         if message_sent and not message_problems and (self._depth < 20 or cache.vhosts is not None):
             return cache.status, []
         cache.clear()
@@ -108,8 +104,8 @@ class DeepMonitor:
         partitions.fail_if_minority(self._broker, status)
         partitions.fail_if_separate(self._broker, status)
         if status.get("alarms"):
-            # An alarm blocks publishers on purpose.
-            self._clear_failure(Check.MESSAGE)
+            # A blocked test message is no failure of this broker, because an alarm blocks publishers on purpose.
+            self._clear_failure(CriticalCheck.MESSAGE)
         elif not message_sent:
             message_problems = self._check_message()
         problems = cluster_status.service_problems(status) + message_problems
@@ -122,20 +118,21 @@ class DeepMonitor:
             status = self._control.mapping("cluster_status")
         except ControlError as error:
             if error.status == TOOL_TIMED_OUT:
-                # The host is overloaded, which also explains a slow message. Failing could restart all brokers at once.
+                # A timeout of the CLI tool means that the host is overloaded, which also explains a slow test message.
+                # Report DEGRADED, because a failure could restart all brokers at once.
                 if message_sent:
-                    self._clear_failure(Check.MESSAGE)
+                    self._clear_failure(CriticalCheck.MESSAGE)
                 raise OcfError(DEGRADED, error.reason) from None
-            # With TLS, a starved tool exceeds the broker's 7 s limit for the handshake, and an expired certificate
-            # fails it on all nodes at once. A restart helps in neither case. The tool does not always name the
-            # handshake as the cause, so any failure to connect counts.
+            # With TLS, a CLI tool that gets too little CPU time exceeds the broker's 7 s limit for the handshake, and
+            # an expired certificate fails the handshake on all nodes at once. A restart helps in neither case. The tool
+            # does not always name the handshake as the cause, so any failure to connect counts.
             uses_tls = bool(self._params.number("tls_port"))
             if uses_tls and (error.cookie_refused or error.status == EX_UNAVAILABLE):
                 raise OcfError(DEGRADED, error.reason) from None
             if error.status != EX_TEMPFAIL and not uses_tls:
                 raise
-            raise OcfError(DEGRADED, self._record_failure(Check.STATUS, error.reason)) from None
-        self._clear_failure(Check.STATUS)
+            raise OcfError(DEGRADED, self._record_failure(CriticalCheck.STATUS, error.reason)) from None
+        self._clear_failure(CriticalCheck.STATUS)
         return status
 
     def _check_message(self) -> list[str]:
@@ -144,16 +141,16 @@ class DeepMonitor:
         except LocalFault:
             raise
         except OcfError as error:
-            # The broker has answered, or was not asked.
-            self._clear_failure(Check.MESSAGE)
-            is_expected = self._skipped_changes() or not self._params.text("credentials_file")
+            # This error does not mean a hung broker: either the broker has answered, or no test message was sent.
+            self._clear_failure(CriticalCheck.MESSAGE)
+            is_expected = self._broker.context.unmanaged or not self._params.text("credentials_file")
             return [] if isinstance(error, Unverified) and is_expected else [error.reason]
         except HealthCheckError as error:
-            return [self._record_failure(Check.MESSAGE, error.detail)]
-        self._clear_failure(Check.MESSAGE)
+            return [self._record_failure(CriticalCheck.MESSAGE, error.detail)]
+        self._clear_failure(CriticalCheck.MESSAGE)
         return []
 
-    def _record_failure(self, check: Check, detail: str) -> str:
+    def _record_failure(self, check: CriticalCheck, detail: str) -> str:
         """Record that *check* got no proper response, and return the problem to report.
 
         Raises OcfError(ERR_GENERIC) on the second failure in a row at the same depth, unless the broker is overloaded.
@@ -166,20 +163,23 @@ class DeepMonitor:
             previous, _, timestamp = marker.read().partition(" since ")
             since = float(timestamp or since)
             if previous == failure:
-                cause, tolerated = self._explain_timeout(since)
+                cause, tolerated = self._processes.explain_timeout(since)
                 detail = f"{cause}: {detail}" if cause else detail
                 if not tolerated:
                     raise OcfError(ERR_GENERIC, f"{detail} (second consecutive failure)")
         marker.write(f"{failure} since {since:.3f}")
         return detail
 
-    def _clear_failure(self, check: Check) -> None:
+    def _clear_failure(self, check: CriticalCheck) -> None:
         marker = self._broker.state.unresponsive
         if marker.exists() and marker.read().split()[1:2] == [check]:
             marker.remove()
 
     def _check_vhosts(self) -> list[str]:
-        """Restart crashed virtual hosts. The command is saved if the test message has covered the only one."""
+        """Restart crashed virtual hosts.
+
+        No command runs if the test message has already verified the only virtual host.
+        """
         try:
             count = len(self._host.files.listdir(f"{self._broker.env().directory}/msg_stores/vhosts"))
         except OSError:
@@ -187,7 +187,7 @@ class DeepMonitor:
         tested = 1 if self._params.text("credentials_file") else 0
         if count <= tested or self._deadline.remaining() < 2 * MIN_COMMAND_TIME:
             return []
-        return stores.restart_down_vhosts(self._broker, self._may_change)
+        return stores.restart_down_vhosts(self._broker)
 
     def _check_tls(self) -> list[str]:
         deadline = self._deadline.within(self._params.seconds("check_timeout"))
@@ -200,7 +200,7 @@ class DeepMonitor:
     # --- depth 20
 
     def _tolerate_one_timeout(self, problems: list[str]) -> list[str]:
-        """Return *problems*, but only log a lack of time unless the previous recurring monitor also had one.
+        """Return *problems*, but report a timeout only if the previous recurring monitor also had a timeout.
 
         The first monitor runs just when a node starts all its services, and Pacemaker keeps showing what it reports.
         """
@@ -215,7 +215,8 @@ class DeepMonitor:
         try:
             marker.write(f"{self._host.clock.time():.3f}" if is_first else NO_RETRY)
         except OSError:
-            # Without the marker, every timeout would count as the first.
+            # The marker cannot be written, so report the timeout now. Otherwise every timeout would be tolerated as the
+            # first one.
             return problems
         if not is_first:
             return problems
@@ -223,10 +224,10 @@ class DeepMonitor:
         return [problem for problem in problems if problem not in late]
 
     def _retry_unfinished(self, status: Status) -> None:
-        """Make the repairs for which depth 20 had no time, because its next run is minutes away.
+        """Make the repairs for which the last depth-20 monitor had no time, because its next run is minutes away.
 
-        After an outage, a node can stay too busy for several attempts. They end with the next depth-20 monitor, so
-        that they add no lasting load to a slow broker. Reporting is left to depth 20.
+        After an outage, a node can stay too busy for several attempts. The attempts end with the next depth-20 monitor,
+        so that they add no lasting load to a slow broker. Only the depth-20 monitor reports the problems.
         """
         marker = self._broker.state.unfinished
         since = marker.read_time()
@@ -244,7 +245,7 @@ class DeepMonitor:
     def _check_cluster(self, status: Status) -> list[str]:
         broker = self._broker
         cache = self._cache
-        queues = QueueCheck(broker, self._may_change, status, cache.vhosts)
+        queues = QueueCheck(broker, status, cache.vhosts)
         # Missing members are only logged: their own nodes report the failure, and this broker still serves.
         for message in cluster_status.missing_members(status, [broker.name_of(node) for node in broker.peers()]):
             broker.log.info(f"monitor: {message}")
@@ -260,10 +261,10 @@ class DeepMonitor:
         if cache.is_configuration_checked:
             return problems
         misconfigured = self._check_configuration(status)
-        if _has_finding(problems + misconfigured) or self._skipped_changes():
+        if _has_finding(problems + misconfigured) or self._broker.context.unmanaged:
             cache.clear()
         elif queues.vhosts is not None:
-            # A slow node that had to begin again each time would never finish, and would stay busy with the attempts.
+            # Keep the partial result. Otherwise a slow node would repeat the whole check each time, and never finish.
             cache.store_full_check(queues.vhosts, is_configuration_checked=not misconfigured)
         return problems + misconfigured
 
@@ -275,7 +276,7 @@ class DeepMonitor:
         """Check the settings that only an operator changes, and restore the policies."""
         broker = self._broker
         version = cluster_status.version_of(status, broker.name())
-        problems = run_check(self._deadline, "policies", lambda: policies.apply(broker, self._may_change, version))
+        problems = run_check(self._deadline, "policies", lambda: policies.apply(broker, version))
         if "partition_handling" in self._params.given:
             problems += run_check(self._deadline, "partition handling", self._check_partition_handling)
         return problems
@@ -289,5 +290,5 @@ class DeepMonitor:
 
 
 def _has_finding(problems: list[str]) -> bool:
-    """Return whether any of *problems* is more than a lack of time."""
+    """Return whether any of *problems* is a real problem, and not just a check that ran out of time."""
     return not all(isinstance(problem, OutOfTime) for problem in problems)

@@ -7,7 +7,7 @@ from quorate.agents.rabbitmq.server.broker import Broker
 from quorate.agents.rabbitmq.server.ctl import PATH
 from quorate.lib.system.addresses import is_ipv6
 
-# Seconds.
+# Seconds for one run of erl_call.
 TIMEOUT = 2.0
 
 

@@ -1,7 +1,8 @@
 """Stop a broker that serves clients apart from the majority, although ``pause_minority`` should prevent that.
 
 A broker that was frozen for longer than ``net_ticktime`` sees its peers leave and return in the same instant, so it
-does not pause. Neither does one that never saw them, as after ``rabbitmqctl reset`` or ``force_boot``. Such a broker
+does not pause. A broker that never saw its peers does not pause either, as after ``rabbitmqctl reset`` or
+``force_boot``. Such a broker
 accepts clients, and confirms messages that no other broker receives.
 """
 
@@ -61,7 +62,7 @@ def _separate_majority(broker: Broker, status: Status | None) -> tuple[list[str]
     if not unconnected(status or control.mapping("cluster_status")):
         return [], False
     broker.host.clock.sleep(SETTLE_TIME)
-    # As in fail_if_minority, the confirmation gets all the remaining time.
+    # Give the query that confirms the partition all of the remaining time, as fail_if_minority does.
     control = broker.control()
     status = control.mapping("cluster_status")
     majority = unconnected(status)
@@ -69,7 +70,7 @@ def _separate_majority(broker: Broker, status: Status | None) -> tuple[list[str]
         return [], False
     if any(broker.name_of(node) in members_of(status) for node in majority):
         return majority if effective_handling(control) == "pause_minority" else [], True
-    # If the peers do not form one cluster either, this broker may be the one with the data.
+    # Check that the peers form one cluster. If they do not, this broker may be the one with the data.
     theirs = control.mapping("cluster_status", "--node", broker.name_of(majority[0]))
     return majority if majority_of(string_list(theirs.get("running_nodes"))) else [], False
 
@@ -85,9 +86,10 @@ def fail_if_minority(broker: Broker, status: Status) -> None:
         broker.state.minority.remove()
         return
     try:
-        # The other side may respond slowly. Leave time for the local checks.
+        # The brokers on the other side of the partition may respond slowly, so leave time for the local checks.
         majority = ", ".join(_find_majority(broker.control(broker.deadline().share(0.5)), me, status))
-        # Once there is a majority, nothing matters more than the confirmation, so it gets all the remaining time.
+        # A majority runs without this broker. Confirming that matters more than any other check, so the confirmation
+        # gets all of the remaining time.
         control = broker.control()
         if not majority or effective_handling(control) != "pause_minority":
             return

@@ -1,44 +1,47 @@
 """Remember the route of the sentinel's test messages beyond its connection and its process.
 
-A broker that has lost its tables routes a new binding well, while OpenStack's older bindings stay lost. So only a
-route that is older than the loss shows it, and only until that route's queue expires.
+After a broker has lost its tables, new bindings work, but OpenStack's older bindings stay lost. So the check detects
+the loss only with a route that was declared earlier, and only until that route's queue expires.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from contextlib import suppress
 
 from quorate.agents.rabbitmq.server.cluster_status import is_probe_queue
 from quorate.agents.rabbitmq.state import Marker
-from quorate.lib.system.process import Process
+from quorate.lib.ocf.supervised import Processes
 
 DECLARED = "declared"
 LOST = "lost"
 
 
 def recorded_queue(marker: Marker) -> str:
-    """Return the name of the queue that *marker* has, or ""."""
-    return RouteRecord(marker, lambda: None).queue
+    """Return the name of the queue that is stored in *marker*, or ""."""
+    queue, _, _ = _read_record(marker)
+    return queue
+
+
+def _read_record(marker: Marker) -> tuple[str, str, str]:
+    """Return the queue's name, the start time of the broker that declared it, and the route's state."""
+    with suppress(OSError, ValueError):
+        queue, process_start, state = marker.read().split()
+        if is_probe_queue(queue):
+            return queue, process_start, state
+    return "", "", DECLARED
 
 
 class RouteRecord:
-    """The last route, which is stored in *marker*. *main_process* returns the broker's Erlang VM.
+    """The last route, which is stored in *marker*. The main one of *processes* is the broker's Erlang VM.
 
     Attributes:
         queue: The name of the route's queue, or "" if none is known.
     """
 
-    def __init__(self, marker: Marker, main_process: Callable[[], Process | None]) -> None:
+    def __init__(self, marker: Marker, processes: Processes) -> None:
         self._marker = marker
-        self._main_process = main_process
-        self.queue = ""
-        self._process_start = ""
-        self._state = DECLARED
-        with suppress(OSError, ValueError):
-            queue, process_start, state = marker.read().split()
-            if is_probe_queue(queue):
-                self.queue, self._process_start, self._state = queue, process_start, state
+        self._processes = processes
+        self.queue, self._process_start, self._state = _read_record(marker)
 
     def is_from_running_broker(self) -> bool:
         """Return whether the broker has not restarted since the route was declared. A restart loads new tables."""
@@ -57,7 +60,7 @@ class RouteRecord:
         self._store(LOST)
 
     def _running_process_start(self) -> str:
-        process = self._main_process()
+        process = self._processes.main()
         return str(process.start) if process else "unknown"
 
     def _store(self, state: str) -> None:

@@ -93,7 +93,7 @@ class StatusCache:
         try:
             self._marker.write(json.dumps(data))
         except OSError:
-            # The next monitor queries the broker again.
+            # Ignore a failure to write the cache. The next monitor then queries the broker again.
             pass
 
 

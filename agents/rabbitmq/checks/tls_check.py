@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from quorate.lib.probes.tcp import AMQP_HEADER, Connection, HealthCheckError
+from quorate.lib.probes.tcp import AMQP_HEADER, HealthCheckError, ProbeConnection
 from quorate.lib.probes.tls import TlsConnection, client_context
 from quorate.lib.system.deadline import Deadline
 
@@ -17,7 +17,7 @@ def tls_handshake(host: Host, endpoint: tuple[str, int], deadline: Deadline) -> 
 
     The certificate is not verified, because it need not be issued for that address.
     """
-    with Connection(host, endpoint, deadline) as connection:
+    with ProbeConnection(host, endpoint, deadline) as connection:
         channel = TlsConnection(connection, client_context())
         channel.send(AMQP_HEADER)
         if channel.receive(1) != b"\x01":

@@ -1,6 +1,7 @@
 """Carry one connection of erl_call, which has no TLS, to a broker whose distribution uses TLS.
 
-Over TCP, the messages of the handshake have a length of two bytes, and over TLS one of four. Afterwards both use four.
+A handshake message has a length prefix of two bytes over TCP, and of four bytes over TLS. All later messages have a
+prefix of four bytes.
 The caller still needs the Erlang cookie. See https://www.erlang.org/doc/apps/erts/erl_dist_protocol.html.
 """
 
@@ -39,7 +40,7 @@ def relayed(broker: tuple[str, int], timeout: float) -> Iterator[tuple[str, int]
 
 
 def _serve(listener: socket.socket, broker: tuple[str, int], context: ssl.SSLContext, timeout: float) -> None:
-    """On an error, the caller sees the end of its connection."""
+    """Relay the connection. On an error, close the caller's connection."""
     with suppress(OSError), listener.accept()[0] as caller, socket.create_connection(broker, timeout) as plain:
         caller.settimeout(timeout)
         for connection in (caller, plain):
@@ -56,12 +57,12 @@ def _pass_handshake(caller: socket.socket, server: ssl.SSLSocket) -> None:
     def to_caller() -> None:
         _pass_message(server, _TLS_HEADER, caller, _PLAIN_HEADER)
 
-    to_server()  # The caller's name
-    to_caller()  # The status
-    to_caller()  # The challenge
-    if to_server().startswith(b"c"):  # An old caller complements its name before it replies.
+    to_server()  # erl_call sends its node name.
+    to_caller()  # The broker sends the handshake's status.
+    to_caller()  # The broker sends its challenge.
+    if to_server().startswith(b"c"):  # An old erl_call sends a "complement" before its reply.
         to_server()
-    to_caller()  # The acknowledgement
+    to_caller()  # The broker acknowledges the reply.
 
 
 def _pass_message(source: socket.socket, source_header: int, target: socket.socket, target_header: int) -> bytes:

@@ -20,7 +20,6 @@ from quorate.agents.rabbitmq.server.ctl import EX_DATAERR, EX_USAGE, Control, Co
 from quorate.lib.ocf.params import Params
 
 if TYPE_CHECKING:
-    from quorate.agents.rabbitmq.server.broker import MayChange
     from quorate.agents.rabbitmq.server.cluster_status import Row
 
 Definition = dict[str, object]
@@ -57,7 +56,8 @@ def mirror_definition(mirror: str, count: int, sync: str) -> Definition | None:
     """Return the definition of our policy, or None if mirroring is disabled."""
     if mirror == "none":
         return None
-    # By default, RabbitMQ promotes a mirror that lacks messages, and the leader deletes its own when it returns.
+    # By default, RabbitMQ promotes a mirror that lacks messages, and the old leader deletes its messages when it
+    # returns.
     definition: Definition = {"ha-mode": mirror, "ha-sync-mode": sync, "ha-promote-on-failure": "when-synced"}
     if mirror == "exactly":
         definition["ha-params"] = count
@@ -91,7 +91,7 @@ def overriding_without_mirrors(policies: Sequence[Row]) -> list[str]:
     ]
 
 
-def apply(broker: Broker, may_change: MayChange, version: tuple[int, int] = (0, 0)) -> list[str]:
+def apply(broker: Broker, version: tuple[int, int] = (0, 0)) -> list[str]:
     """Update the settings that differ, and return a message for each that cannot be applied.
 
     *version* is the broker's, if already known. Raises ControlError if a command fails unexpectedly.
@@ -99,14 +99,14 @@ def apply(broker: Broker, may_change: MayChange, version: tuple[int, int] = (0, 
     problems = []
     for vhost in managed_vhosts(broker.params):
         try:
-            _apply_mirroring(broker, may_change, vhost, version)
-            _apply_notification_limit(broker, may_change, vhost)
+            _apply_mirroring(broker, vhost, version)
+            _apply_notification_limit(broker, vhost)
         except ControlError as error:
             if error.status != EX_DATAERR:
                 raise
             problems.append(f"Virtual host '{vhost}' does not exist (parameter vhosts)")
     if broker.params.text("default_queue_type") != UNSET:
-        problems += _apply_default_queue_type(broker, may_change)
+        problems += _apply_default_queue_type(broker)
     return problems
 
 
@@ -121,11 +121,11 @@ def reapply(params: Params, control: Control, vhost: str) -> None:
             _set_policy(control, vhost, policy)
 
 
-def _apply_mirroring(broker: Broker, may_change: MayChange, vhost: str, version: tuple[int, int]) -> None:
+def _apply_mirroring(broker: Broker, vhost: str, version: tuple[int, int]) -> None:
     control = broker.control()
     mode = broker.params.text("mirror")
     if mode != "none" and version >= MIRRORING_REMOVED_IN:
-        # The start or reload has already logged a warning.
+        # This RabbitMQ version has no mirroring. The start or the reload has already logged a warning about that.
         return
     present = control.rows("list_policies", "--vhost", vhost)
     where = "" if vhost == "/" else f" in virtual host {vhost}"
@@ -136,7 +136,7 @@ def _apply_mirroring(broker: Broker, may_change: MayChange, vhost: str, version:
         )
     for policy in _configured_policies(broker.params):
         change = required_change(present, policy)
-        if change is PolicyChange.KEEP or not may_change(f"update policy {policy.name}"):
+        if change is PolicyChange.KEEP or not broker.may_change(f"update policy {policy.name}"):
             continue
         if change is PolicyChange.CLEAR:
             control.text("clear_policy", "--vhost", vhost, policy.name)
@@ -158,14 +158,14 @@ def _apply_mirroring(broker: Broker, may_change: MayChange, vhost: str, version:
         broker.log.info(f"Set policy {policy.name}{where}: ha-mode {mode} for queues matching {policy.pattern}")
 
 
-def _apply_notification_limit(broker: Broker, may_change: MayChange, vhost: str) -> None:
+def _apply_notification_limit(broker: Broker, vhost: str) -> None:
     control = broker.control()
     limit = broker.params.number("notification_limit")
     definition: Definition | None = {"max-length": limit} if limit else None
     policies = control.rows("list_operator_policies", "--vhost", vhost)
     change = required_change(policies, Policy(LIMIT_NAME, NOTIFICATION_QUEUES, definition))
     subject = f"operator policy {LIMIT_NAME} in virtual host {vhost}"
-    if change is PolicyChange.KEEP or not may_change(f"update {subject}"):
+    if change is PolicyChange.KEEP or not broker.may_change(f"update {subject}"):
         return
     if change is PolicyChange.CLEAR:
         control.text("clear_operator_policy", "--vhost", vhost, LIMIT_NAME)
@@ -186,7 +186,7 @@ def _apply_notification_limit(broker: Broker, may_change: MayChange, vhost: str)
     broker.log.info(f"Set {subject}: max-length {limit}")
 
 
-def _apply_default_queue_type(broker: Broker, may_change: MayChange) -> list[str]:
+def _apply_default_queue_type(broker: Broker) -> list[str]:
     control = broker.control()
     desired = broker.params.text("default_queue_type")
     try:
@@ -203,7 +203,7 @@ def _apply_default_queue_type(broker: Broker, may_change: MayChange) -> list[str
             current = "classic"
         if vhost not in managed_vhosts(broker.params) or current == desired:
             continue
-        if not may_change("set the default queue type"):
+        if not broker.may_change("set the default queue type"):
             break
         try:
             control.text("update_vhost_metadata", vhost, "--default-queue-type", desired)

@@ -20,7 +20,6 @@ from quorate.lib.rc import OcfError
 from quorate.lib.system.deadline import Deadline
 
 if TYPE_CHECKING:
-    from quorate.agents.rabbitmq.server.broker import MayChange
     from quorate.agents.rabbitmq.server.cluster_status import Row, Status
 
 # The number of suspect quorum queues for which one monitor runs quorum_status.
@@ -65,19 +64,19 @@ def unreplicated_queues(broker: Broker, status: Status, deadline: Deadline) -> s
     return ""
 
 
-def repair_mirrors_after_pause(broker: Broker, may_change: MayChange) -> None:
+def repair_mirrors_after_pause(broker: Broker) -> None:
     """Repair queues that still wait for their mirror on this broker, or have dropped it. Failed commands are logged."""
-    if broker.params.text("mirror") == "none" or not may_change("repair mirrors"):
+    if broker.params.text("mirror") == "none" or not broker.may_change("repair mirrors"):
         return
     control = broker.control(broker.deadline().share(0.8))
     try:
         status = control.mapping("cluster_status")
         if version_of(status, broker.name()) < MIRRORING_REMOVED_IN:
             queue_repair.unblock_queues(broker, control)
-            queues = QueueCheck(broker, may_change, status, control=control)
+            queues = QueueCheck(broker, status, control=control)
             added = queues.add_missing_mirrors(queues.scan())
             if added:
-                # That resynchronises every queue of the policy, which can block them again.
+                # Reapplying the policy resynchronises all of its queues, which can block them again.
                 queue_repair.unblock_queues(broker, control)
     except OcfError as error:
         broker.log.info(f"monitor: mirror repair postponed to the next depth-20 monitor: {error.reason}")
@@ -93,7 +92,7 @@ class Scan:
     errors: list[str] = field(default_factory=list)
     # The messages that wait for a consumer, by the queue's name for display.
     backlogs: Counter[str] = field(default_factory=Counter)
-    # Mirrored queues that use our policy.
+    # The virtual hosts in which a queue with our mirroring policy lacks a mirror.
     vhosts_missing_mirrors: set[str] = field(default_factory=set)
     unsynchronised: list[QueueId] = field(default_factory=list)
     quorum_queues: set[QueueId] = field(default_factory=set)
@@ -111,14 +110,12 @@ class QueueCheck:
     def __init__(
         self,
         broker: Broker,
-        may_change: MayChange,
         status: Status,
         vhosts: list[str] | None = None,
         control: Control | None = None,
     ) -> None:
         self.vhosts = vhosts
         self._broker = broker
-        self._may_change = may_change
         self._control = control or broker.control()
         self._log = broker.log
         self._deadline = broker.deadline()
@@ -138,12 +135,13 @@ class QueueCheck:
         if added or synchronised:
             scan = self.scan()
         if scan.quorum_queues and scan.problems and stores.are_quorum_queues_down(self._broker):
-            # A member that was deleted now could not be added again.
+            # Repair nothing while all quorum queues are down on this broker. A queue member that was deleted now could
+            # not be added again.
             return [
                 self._broker.needs_rebuild("Quorum queues are down on this broker: restart it", certain=False).reason
             ]
         problems: list[str] = []
-        if scan.absent_streams and self._may_change("add stream replicas"):
+        if scan.absent_streams and self._broker.may_change("add stream replicas"):
             problems += queue_repair.add_stream_replicas(self._broker, self._deadline.share(0.5), scan.absent_streams)
         if scan.quorum_queues and self._broker.params.flag("inject_code"):
             problems += run_check(self._deadline, "quorum queue logs", self._check_local_members)
@@ -163,7 +161,7 @@ class QueueCheck:
         return problems + cluster_status.summarise(scan.problems) + scan.errors
 
     def _record_longest_queues(self, scan: Scan) -> None:
-        # An incomplete list must not end a warning.
+        # An incomplete list of queues must not clear a warning.
         if scan.errors:
             return
         marker = self._broker.state.longest_queues
@@ -218,7 +216,7 @@ class QueueCheck:
             return self._broker.control(self._deadline.share(0.5)).rows(*args)
         except ControlError as error:
             timed_out = error.status in (EX_TEMPFAIL, TOOL_TIMED_OUT) or "unresponsive" in error.reason
-            if not (timed_out and has_mirroring and self._may_change("unblock queues")):
+            if not (timed_out and has_mirroring and self._broker.may_change("unblock queues")):
                 raise
             unblocked = queue_repair.unblock_queues(self._broker, self._control)
             if not unblocked:
@@ -239,7 +237,7 @@ class QueueCheck:
         params = self._broker.params
         changed = False
         for vhost in sorted(scan.vhosts_missing_mirrors.intersection(policies.managed_vhosts(params))):
-            if not self._may_change("add mirrors"):
+            if not self._broker.may_change("add mirrors"):
                 break
             try:
                 policies.reapply(params, self._control, vhost)
@@ -261,7 +259,7 @@ class QueueCheck:
         deadline = self._deadline.share(0.5)
         changed = False
         for vhost, name in scan.unsynchronised:
-            if deadline.remaining() < MIN_COMMAND_TIME or not self._may_change("synchronise mirrors"):
+            if deadline.remaining() < MIN_COMMAND_TIME or not self._broker.may_change("synchronise mirrors"):
                 break
             try:
                 self._broker.control(deadline).text("sync_queue", "--vhost", vhost, name)
@@ -273,7 +271,7 @@ class QueueCheck:
         return changed
 
     def _check_local_members(self) -> list[str]:
-        repair = self._version < queue_repair.NAMES_DETS_FIXED_IN and self._may_change("repair names.dets")
+        repair = self._version < queue_repair.NAMES_DETS_FIXED_IN and self._broker.may_change("repair names.dets")
         self._stale_leaders = queue_repair.check_local_members(self._log, self._control, repair=repair)
         return []
 
@@ -290,7 +288,7 @@ class QueueCheck:
         """Replace the local member of each of *queues*. Return whether any was replaced."""
         changed = False
         for queue in queues:
-            if self._deadline.remaining() < 2 * MIN_COMMAND_TIME or not self._may_change(
+            if self._deadline.remaining() < 2 * MIN_COMMAND_TIME or not self._broker.may_change(
                 "replace quorum queue members"
             ):
                 break

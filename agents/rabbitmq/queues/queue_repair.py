@@ -7,7 +7,7 @@ import json
 from quorate.agents.rabbitmq.server import erlang
 from quorate.agents.rabbitmq.server.broker import Broker
 from quorate.agents.rabbitmq.server.ctl import Control, ControlError
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf import Log
 from quorate.lib.system.deadline import Deadline
 
 # (virtual host, queue name)
@@ -101,7 +101,7 @@ def _record_replacements(broker: Broker, queues: set[QueueId]) -> None:
 
 def add_stream_replicas(broker: Broker, deadline: Deadline, streams: list[QueueId]) -> list[str]:
     """Give *broker* a replica of *streams*, without which its clients cannot consume them. Return the first failure."""
-    # Debian does not link this tool into /usr/sbin.
+    # Use the tool's full path, because Debian does not link it into /usr/sbin.
     tool = f"{broker.params.text('binary').rpartition('/')[0]}/rabbitmq-streams"
     problems = []
     for vhost, name in streams:

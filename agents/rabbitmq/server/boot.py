@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 # Seconds without a new log line after which a boot counts as stalled. A booting broker logs every few seconds.
 STALLED_BOOT_THRESHOLD = 8.0
-# Seconds to wait instead if the log is empty, as the broker may be logging elsewhere.
+# The seconds until a boot counts as stalled if the log is empty. This is longer, as the broker may log elsewhere.
 EMPTY_LOG_TIMEOUT = 30.0
 # Seconds into a start before checking for hung peers.
 HUNG_PEER_CHECK_DELAY = 12.0
@@ -63,7 +63,7 @@ def has_crash_report(log: list[str]) -> bool:
 
 def is_waiting_for_peers(log: list[str], *, khepri: bool) -> bool:
     if khepri:
-        # Khepri logs only the end of the wait.
+        # Khepri logs nothing while it waits for its peers, so assume that it waits until the log shows a leader.
         return bool(log) and not has_tables(log)
     waiting = False
     for line in log:

@@ -8,12 +8,13 @@ Nothing is read until it is needed, because a stop must work with an invalid con
 
 from __future__ import annotations
 
-from quorate.agents.common.clustered import parse_peers
+from quorate.agents.common.parameters import parse_peers
+from quorate.agents.common.state import local_node
+from quorate.agents.rabbitmq.endpoints import local_endpoint
 from quorate.agents.rabbitmq.server import erlang
 from quorate.agents.rabbitmq.server.ctl import Control
-from quorate.agents.rabbitmq.server.endpoints import local_endpoint
 from quorate.agents.rabbitmq.server.environment import NodeEnv, resolve
-from quorate.agents.rabbitmq.server.membership import Membership
+from quorate.agents.rabbitmq.server.membership import MembershipRecord
 from quorate.agents.rabbitmq.state import DOWN, PAUSED, RUN
 from quorate.lib.ocf.declare import Command
 from quorate.lib.probes.tcp import accepts, refuses, tcp_check
@@ -25,16 +26,13 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from quorate.agents.rabbitmq.server.datadir import DataDirectory
-    from quorate.agents.rabbitmq.state import NodeState, ObservedStatus
-    from quorate.lib.ocf.agent import Context
+    from quorate.agents.rabbitmq.state import BrokerState, ObservedStatus
+    from quorate.lib.ocf.agent import ActionContext
     from quorate.lib.ocf.params import Params
     from quorate.lib.system.deadline import Deadline
     from quorate.lib.system.process import Process
 
-    # Agent.may_change: whether the described change is allowed. It is not while the resource is unmanaged.
-    MayChange = Callable[[str], bool]
-
-# Seconds.
+# Seconds for a TCP connection to a broker's port.
 CONNECT_TIMEOUT = 1.0
 ENV_TIMEOUT = 10.0
 # How long Mnesia waits for a peer to resolve an in-doubt transaction before aborting it. Its default is to wait
@@ -44,28 +42,34 @@ IN_DOUBT_TIMEOUT_ALONE_MS = 1_000
 
 
 class Broker:
-    """The local broker. *node* returns the Pacemaker node name, *deadline* that of the current action or check."""
+    """The local broker. *may_change* is :meth:`Agent.may_change`, which reads the CIB only once a change is due."""
 
     def __init__(
         self,
-        context: Context,
+        context: ActionContext,
         params: Params,
-        state: NodeState,
-        node: Callable[[], str],
-        deadline: Callable[[], Deadline],
+        state: BrokerState,
+        may_change: Callable[[str], bool],
     ) -> None:
         self.context = context
         self.host = context.host
         self.log = context.log
         self.params = params
         self.state = state
-        self.node = node
-        self.deadline = deadline
+        self.may_change = may_change
         self._env: NodeEnv | None = None
-        self._membership: Membership | None = None
+        self._membership: MembershipRecord | None = None
         self._env_unreadable = False
 
+    def deadline(self) -> Deadline:
+        """Return the deadline of the current action or check."""
+        return self.context.deadline
+
     # --- identity and data
+
+    def node(self) -> str:
+        """Return the Pacemaker node name, which may need a command. Raises OcfError."""
+        return local_node(self.context, self.params)
 
     def peers(self) -> dict[str, str]:
         """Return ``{node: address}`` for all nodes, including this one, in the configured order."""
@@ -137,14 +141,16 @@ class Broker:
             except (OSError, OcfError) as error:
                 self.log.warning(f"{self.context.action}: cannot write {marker.path}: {error}")
 
-    def membership(self) -> Membership:
+    def membership(self) -> MembershipRecord:
         if self._membership is None:
-            self._membership = Membership(self.host, self.state, peers=self.peers(), node=self.node(), name=self.name())
+            self._membership = MembershipRecord(
+                self.host, self.state, peers=self.peers(), node=self.node(), name=self.name()
+            )
         return self._membership
 
     def synchronise_membership(self) -> None:
         """Exchange the membership record (Erlang node names and removed nodes) with the peers. Raises OcfError."""
-        # A booting broker may have copied an outdated list of members from a peer.
+        # Ignore the broker's list of members while it boots, because it may have copied an outdated list from a peer.
         booting = self.state.is_booting()
         try:
             self.membership().synchronise(None if booting else self.data_directory().members())
@@ -176,14 +182,16 @@ class Broker:
         argv = [params.text("binary"), "-rabbit", "cluster_partition_handling", params.text("partition_handling")]
         argv += _mnesia_flags(alone=alone)
         if join:
-            # Not in RABBITMQ_SERVER_START_ARGS, where rabbitmq-env.conf may have options such as -proto_dist.
+            # Pass the cluster nodes as arguments. RABBITMQ_SERVER_START_ARGS is not used, because rabbitmq-env.conf may
+            # set options such as -proto_dist in that variable.
             names = ",".join(f"'{self.name_of(node)}'" for node in join)
             argv += ["-rabbit", "cluster_nodes", f"{{[{names}],disc}}"]
         return Command(argv, user=params.text("user"), env=env, cwd=params.text("home"), log=log)
 
     def control(self, deadline: Deadline | None = None) -> Control:
         """Return the CLI tools, limited by *deadline* (default: the action's)."""
-        # Offline commands start Mnesia themselves, so in-doubt transactions block them too.
+        # Pass Mnesia's flags to the CLI tools too. Offline commands start Mnesia themselves, so in-doubt transactions
+        # also block them.
         env = {**self._variables(), "ERL_AFLAGS": " ".join(_mnesia_flags(alone=True))}
         return Control(
             self.host,
@@ -200,7 +208,7 @@ class Broker:
             "RABBITMQ_NODE_PORT": str(self.params.number("port")),
             "RABBITMQ_DIST_PORT": str(self.params.number("distribution_port")),
             "RABBITMQ_PID_FILE": f"/run/rabbitmq/{self.context.instance}.pid",
-            # Makes the start script exec the Erlang VM, so that there is only one pid to track.
+            # This variable makes RabbitMQ's start script exec the Erlang VM, so that there is only one pid to track.
             "RUNNING_UNDER_SYSTEMD": "true",
         }
 
@@ -235,7 +243,7 @@ class Broker:
         vms = ownership.running_programs(host, ("beam.smp", "beam"), self.params.text("user"))
         brokers = [p for p in vms if b"\0-s\0rabbit\0boot\0" in ownership.read_proc(host, p.pid, "cmdline")]
         if all(ownership.claimed_instance(host, p.pid) == self.context.instance for p in brokers):
-            # The usual case must not depend on the configuration being readable.
+            # Finding a normally running broker must not depend on a readable configuration.
             return [p for p in brokers if ownership.in_our_pid_namespace(host, p.pid)]
         if self._env_unreadable:
             return []
@@ -243,7 +251,8 @@ class Broker:
             directory = self.env().directory
             log_name = f"/{self.name()}.log"
         except (OcfError, OSError, ValueError) as error:
-            # Do not try again: a stop polls this method, and each attempt may take until its timeout.
+            # Do not read rabbitmq-env.conf again. A stop calls this method repeatedly, and each attempt may run until
+            # its timeout.
             self._env_unreadable = True
             self.log.warning(f"Cannot check for a manually started broker: {error}")
             return []
@@ -252,7 +261,8 @@ class Broker:
             paths = ownership.open_files(host, pid)
             return ownership.in_our_pid_namespace(host, pid) and any(log_name in path for path in paths)
 
-        # A paused broker, or one after stop_app, has closed its data files.
+        # Also recognise the broker by its open log file, because a paused broker, or one after stop_app, has closed its
+        # data files.
         return [p for p in brokers if ownership.has_open_file_in(host, p.pid, directory) or writes_our_log(p.pid)]
 
 

@@ -28,14 +28,22 @@ _TOPICS = (
     *("notifications", "versioned_notifications"),
 )
 
-# Queue problems. Each completes the phrase "queues ...".
-DOWN = "that are down"
-LEADERLESS = "without a leader"
-QUORUM_CRITICAL = "that lose quorum if one more node fails"
-TOO_FEW_MEMBERS = "with too few members"
-MISSING_MIRRORS = "with missing mirrors"
-UNSYNCHRONISED = "with unsynchronised mirrors"
-BY_SEVERITY = (DOWN, LEADERLESS, QUORUM_CRITICAL, TOO_FEW_MEMBERS, MISSING_MIRRORS, UNSYNCHRONISED)
+# The codes of queue problems. They are no enum, because a probe loads this module and must stay cheap.
+DOWN = "down"
+LEADERLESS = "leaderless"
+QUORUM_CRITICAL = "quorum-critical"
+TOO_FEW_MEMBERS = "too-few-members"
+MISSING_MIRRORS = "missing-mirrors"
+UNSYNCHRONISED = "unsynchronised"
+# The wording of each problem, the most severe first.
+_WORDING = {
+    DOWN: "queues that are down",
+    LEADERLESS: "queues without a leader",
+    QUORUM_CRITICAL: "queues that lose quorum if one more node fails",
+    TOO_FEW_MEMBERS: "queues with too few members",
+    MISSING_MIRRORS: "queues with missing mirrors",
+    UNSYNCHRONISED: "queues with unsynchronised mirrors",
+}
 
 
 def version_of(status: Status, broker: str) -> tuple[int, int]:
@@ -124,7 +132,7 @@ def count_replicas(row: Row) -> tuple[int, int]:
 
 
 def queue_problem(row: Row, cluster_size: int, running: Collection[str] = (), expected_mirrors: int = 1) -> str:
-    """Classify a ``list_queues`` row, given the *running* brokers. Return one of BY_SEVERITY or an empty string."""
+    """Classify a ``list_queues`` row, given the *running* brokers. Return the code of its problem, or ""."""
     is_quorum_queue = row.get("type") == "quorum"
     if is_quorum_queue and not _has_leader(row):
         return LEADERLESS
@@ -156,7 +164,10 @@ def lacks_replicas(row: Row) -> bool:
 
 
 def is_probe_queue(name: object) -> bool:
-    """Return whether queue *name* belongs to a readiness check. That replaces it when needed, so it has no value."""
+    """Return whether queue *name* belongs to a readiness check.
+
+    The check replaces its queue when needed, so losing that queue does no harm.
+    """
     return str(name).startswith(PROBE_PREFIX)
 
 
@@ -203,12 +214,13 @@ def has_replaceable_member(row: Row, broker: str) -> bool:
 
 
 def exists_only_on(row: Row, broker: str) -> bool:
-    """Return whether the stopped *broker* has the only copy of a queue, given a ``list_queues`` row of another one."""
+    """Return whether the stopped *broker* has the only copy of a queue, given another broker's ``list_queues`` row."""
     if is_probe_queue(row.get("name")):
         return False
     if members := string_list(row.get("members")):
         return members == [broker]
-    # A classic queue is down unless a mirror has taken over. JSON output does not name its node, so it may be another.
+    # A classic queue is down unless a mirror has taken over. The JSON output does not name the queue's node, so the
+    # queue may belong to another stopped broker.
     return row.get("state") == "down"
 
 
@@ -217,7 +229,7 @@ def summarise(problems: Iterable[tuple[str, str]]) -> list[str]:
     names: dict[str, list[str]] = {}
     for problem, name in problems:
         names.setdefault(problem, []).append(name)
-    return [f"queues {problem}: {abbreviate(names[problem])}" for problem in BY_SEVERITY if problem in names]
+    return [f"{wording}: {abbreviate(names[problem])}" for problem, wording in _WORDING.items() if problem in names]
 
 
 def abbreviate(names: Sequence[str]) -> str:
@@ -238,7 +250,10 @@ def raft_problems(name: str, rows: Sequence[Row]) -> list[str]:
 
 
 def backlog(row: Row) -> int:
-    """Return the messages of a queue that wait for a consumer. A stream has none, because it keeps what was read."""
+    """Return the messages of a queue that wait for a consumer.
+
+    A stream counts as empty, because it keeps messages that were read.
+    """
     ready = row.get("messages_ready")
     return ready if isinstance(ready, int) and row.get("type") != "stream" else 0
 

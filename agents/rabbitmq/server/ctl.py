@@ -26,7 +26,7 @@ EX_UNAVAILABLE = 69  # A health check has failed, or the broker is unreachable.
 EX_TEMPFAIL = 75  # The broker did not respond in time.
 # The agent killed the tool. On an overloaded host, it may never have contacted the broker.
 TOOL_TIMED_OUT = 124
-# The fraction of a call's timeout that is passed as --timeout. The rest is for the tool to start and exit.
+# The fraction of a CLI call's timeout that is passed as --timeout. The rest is for the tool to start and exit.
 _BROKER_SHARE = 0.75
 
 
@@ -37,7 +37,8 @@ class ControlError(OcfError):
         import re
 
         self.status = result.rc
-        # The tools print a page of advice, whose last line is a hash of the cookie.
+        # Search the tool's page of advice for a refused Erlang handshake. The last line of that page is a hash of the
+        # cookie.
         refusal = re.search(
             r"(\S+@\S+):\n(?:  \* .*\n)*?  \* TCP connection succeeded but Erlang distribution failed",
             result.err + result.out,
@@ -63,7 +64,8 @@ class Control:
 
     def __init__(self, host: Host, deadline: Deadline, program: str, environment: Mapping[str, str], user: str) -> None:
         self._host = host
-        # Never root: the tools run code from files that the broker's user can write, such as ~/.erlang.
+        # Never run the CLI tools as root, because they run code from files that the broker's user can write, such as
+        # ~/.erlang.
         self._user = user
         self._deadline = deadline
         self._program = program

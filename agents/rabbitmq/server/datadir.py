@@ -71,7 +71,10 @@ class DataDirectory:
         return b"khepri_db" in self._read(self.feature_flags_path)
 
     def needs_rabbitmq_4(self) -> bool:
-        """Whether a feature flag excludes RabbitMQ 3. After an upgrade, that is so only once the flags are enabled."""
+        """Whether a feature flag excludes RabbitMQ 3.
+
+        After an upgrade, this is False until the new flags are enabled.
+        """
         return b"rabbitmq_4.0.0" in self._read(self.feature_flags_path)
 
     def has_corrupt_feature_flags(self) -> bool:
@@ -96,7 +99,10 @@ class DataDirectory:
         return False
 
     def sync_feature_flags(self, copy: Marker) -> None:
-        """Put the file on disk after a boot. Remove the *copy*, which would lack later flags. Raises OcfError."""
+        """Sync the feature flags file to disk after a boot. Raises OcfError.
+
+        The backup *copy* is removed, because it would lack the flags that are enabled later.
+        """
         if self._host.files.exists(self.feature_flags_path):
             self._change("sync", "--", self.feature_flags_path)
         copy.remove()
@@ -119,7 +125,8 @@ class DataDirectory:
         try:
             return b"master_nodes" in self._read(f"{self.path}/{DECISIONS}")
         except OcfError:
-            # The file may be too large for us to read, which must not fail a start.
+            # If the decision table cannot be read, for example because it is too large, assume that it names master
+            # nodes. That error must not fail a start.
             return True
 
     def has_lost_schema(self) -> bool:

@@ -61,7 +61,7 @@ def resolve(host: Host, params: Params, timeout: float) -> NodeEnv:
     if host.user_id(user) is None:
         raise OcfError(ERR_ARGS, f"User {user} does not exist (parameter user)")
     status, values = _evaluate(host, params, ("NODENAME", "MNESIA_BASE", "MNESIA_DIR"), timeout)
-    # NodeEnv is stored with one value on each line.
+    # Refuse a value with a line break, because NodeEnv is stored with one value on each line.
     if status or not values or any("\n" in value for value in values.values()):
         # The shell's message is omitted: it may quote a line that contains the Erlang cookie.
         raise OcfError(ERR_ARGS, f"Cannot evaluate {ENV_FILE} as {user} (status {status}): check syntax and mode")

@@ -73,7 +73,7 @@ def _distribution_problems(env: dict[str, str], address: str) -> Iterator[str]:
         if "inet6_t" in server and "inet6_t" not in tools:
             yield f"rabbitmqctl cannot reach a broker that uses IPv6: {fix} CTL_ERL_ARGS in {ENV_FILE}"
     epmd = env["ERL_EPMD_ADDRESS"].replace(",", " ").split()
-    # epmd always adds the loopback addresses.
+    # epmd always listens on the loopback addresses, in addition to those in ERL_EPMD_ADDRESS.
     if epmd and all(excludes(bind, address, 0) for bind in (*epmd, "127.0.0.1", "::1")):
         yield f"epmd would not listen on {address} (parameter peers): add it to ERL_EPMD_ADDRESS in {ENV_FILE}"
 
@@ -82,7 +82,8 @@ def _listener_problems(env: dict[str, str], settings: dict[str, str], params: Pa
     port = params.number("port")
     configured = [value for name, value in settings.items() if name.startswith("listeners.tcp.")]
     if f"127.0.0.1:{port}" in configured:
-        # The monitor uses that plain listener. The peers only test whether the port answers, so it may speak TLS.
+        # The monitor uses the plain listener on 127.0.0.1. The peers only test whether the port answers, so a TLS
+        # listener is enough for them.
         configured += [value for name, value in settings.items() if name.startswith("listeners.ssl.")]
     # RabbitMQ writes an IPv6 listener without brackets, and a listener on all addresses as a bare port.
     listeners = [f"[{bound.strip('[]')}]:{number}" for bound, _, number in (v.rpartition(":") for v in configured)]

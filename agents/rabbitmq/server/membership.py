@@ -16,17 +16,17 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-    from quorate.agents.rabbitmq.state import NodeState
+    from quorate.agents.rabbitmq.state import BrokerState
     from quorate.lib.system.host import Host
 
 
-class Membership:
-    """The record of Pacemaker node *node*, whose broker is *name*.
+class MembershipRecord:
+    """The peers' names and removals, as known to Pacemaker node *node*, whose broker is *name*.
 
-    Methods that change it raise OSError if it cannot be stored, and OcfError if it cannot be published.
+    Methods that change the record raise OSError if it cannot be stored, and OcfError if it cannot be published.
     """
 
-    def __init__(self, host: Host, state: NodeState, peers: Collection[str], node: str, name: str) -> None:
+    def __init__(self, host: Host, state: BrokerState, peers: Collection[str], node: str, name: str) -> None:
         self._host = host
         self._marker = state.membership
         self._attribute = state.membership_attribute
@@ -61,7 +61,11 @@ class Membership:
         return f"{prefix}@{peer}"
 
     def absent_from(self, names: frozenset[str]) -> frozenset[str]:
-        """The peers that are certainly not among the Erlang *names*. An unrecognised name may be any unknown peer's."""
+        """Return the peers that are certainly not among the Erlang node *names*.
+
+        If one of *names* matches no peer, it could belong to any peer whose Erlang name is unconfirmed. Such a peer
+        then does not count as absent.
+        """
         known = {peer: self.name_of(peer) for peer in self._peers}
         recognised = names <= set(known.values())
         return frozenset(
@@ -77,7 +81,8 @@ class Membership:
         return self._epochs.get(peer, 0) % 2 == 1
 
     def record_removal(self, peer: str) -> None:
-        # A peer that is recorded as removed may have rejoined unnoticed. Overtake that epoch too.
+        # If the peer is already recorded as removed, it may have rejoined unnoticed, which raised its epoch by 1. Add
+        # 2, so that this removal also overrides that rejoin.
         self._advance(peer, 2 if self.is_removed(peer) else 1)
         self._save()
 
@@ -90,7 +95,8 @@ class Membership:
     def synchronise(self, members: frozenset[str] | None) -> None:
         """Merge the peers' records and RabbitMQ's own list of *members* (None: ignore it), then store and publish."""
         published = self._host.attributes.all(self._attribute)
-        # Before the merge: a change that we notice late must not overtake what has happened since.
+        # Record local changes before merging the peers' records. Otherwise a change that this node notices late would
+        # override newer changes.
         if members is not None:
             self._observe(members)
         self._published = published.get(self._node, "")
@@ -103,8 +109,12 @@ class Membership:
         self._save()
 
     def _observe(self, members: frozenset[str]) -> None:
-        """Record an operator's forget_cluster_node or join_cluster. A minority, such as a reset node, is ignored."""
-        # If names both appear and disappear, a node may only have been renamed.
+        """Record an operator's forget_cluster_node or join_cluster, given RabbitMQ's current list of *members*.
+
+        The change is ignored if the old or the new list has no majority of the nodes, as on a node that was reset.
+        """
+        # Act only if the list of members has purely grown or purely shrunk. If one name appears while another
+        # disappears, the cause may be a renamed node instead of a join and a removal.
         nested = members <= self._members or members >= self._members
         if nested and 2 * min(len(members), len(self._members)) > len(self._peers):
             for peer in self._peers:

@@ -20,13 +20,13 @@ from time import monotonic
 from quorate.agents.sentinel.observe.floating_addresses import FloatingAddress, HeldAddress, held_addresses
 from quorate.agents.sentinel.observe.links import BROADCAST
 from quorate.agents.sentinel.pacemaker import Cluster
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf import Log
 from quorate.lib.system import nftables
 from quorate.lib.system.addresses import is_ipv6
 
 TABLE = "quorate_claims"
 CLAIM_LIFETIME = 4
-"""Seconds. A claim outlasts a stall of 2 s of its sender."""
+"""Seconds for which a node obeys a claim. This is long enough to bridge a 2 s stall of the sender."""
 CHECK_INTERVAL = 30.0
 """Seconds until rules that failed to load, or that a firewall has flushed, are loaded again."""
 COMMAND_TIMEOUT = 2.0
@@ -43,7 +43,10 @@ _NONCE_OPTION = b"\x0e\x01"
 
 
 class AddressClaims:
-    """Makes *node* obey claims, and sends its own. No method raises, and a lasting error is logged once."""
+    """Loads the rules with which *node* obeys its peers' claims to a floating address, and sends this node's claims.
+
+    No method raises, and a lasting error is logged once.
+    """
 
     def __init__(self, cluster: Cluster, log: Log, node: str) -> None:
         self._cluster = cluster
@@ -56,7 +59,7 @@ class AddressClaims:
 
     def prepare(self, addresses: Collection[FloatingAddress]) -> None:
         """Load the rules for *addresses*. This runs ``nft`` only if they have changed or the rules are missing."""
-        # A chain of the family netdev needs its interface, and ends with it.
+        # A chain of the family netdev needs its interface, and the kernel deletes the chain with the interface.
         indexes = {name: index for index, name in socket.if_nameindex()}
         names = {address.ip: address.interface() for address in addresses}
         interfaces = {ip: (name, indexes[name]) for ip, name in names.items() if name in indexes}
@@ -82,9 +85,10 @@ class AddressClaims:
             self._warn(f"Cannot change the nftables tables {TABLE}: {cause}")
 
     def announce(self, addresses: Collection[FloatingAddress], lost: Collection[str]) -> None:
-        """Claim those *addresses* that this host has from the *lost* nodes. Runs ``ip`` unless either is empty.
+        """Tell the *lost* nodes to stop advertising those of the floating *addresses* that this host now has.
 
-        Call it every second, and only for a majority. Otherwise both sides of a partition silence each other.
+        This runs ``ip``, unless either argument is empty. Call it every second, and only on a node that belongs to the
+        majority. Otherwise both sides of a partition silence each other.
         """
         if not addresses or not lost:
             return
@@ -93,7 +97,7 @@ class AddressClaims:
                 self._claim(address.ip, address.interface, node)
 
     def announce_copy(self, address: FloatingAddress, holder: str) -> None:
-        """Claim *address* from *holder*, for a stand-in that a majority has chosen."""
+        """Tell *holder* to stop advertising *address*, because a majority has chosen this node to answer for it."""
         self._claim(address.ip, address.interface(), holder)
 
     def _claim(self, ip: str, interface: str, node: str) -> None:
@@ -111,7 +115,10 @@ class AddressClaims:
             self._warn(f"Cannot claim {ip} on {interface}: {error}")
 
     def close(self) -> None:
-        """Remove the rules, unless this host may still have an address: an eviction can end the sentinel too."""
+        """Remove the nftables rules, unless this host may still have a floating address.
+
+        An eviction can also end the sentinel, and the evicted node must still obey its peers' claims.
+        """
         if self._is_loaded and self._held(self._interfaces) == []:
             self.prepare(())
 
@@ -135,7 +142,7 @@ def _marker(node: str) -> bytes:
 
 
 def _commands(interfaces: Mapping[str, str], node: str) -> list[str]:
-    """Return the nft commands that replace the tables, given each address's interface. With none, they are removed."""
+    """Return the nft commands that replace the tables, or remove them if *interfaces* has no address."""
     commands = []
     for family in _FAMILIES:
         commands += [f"add table {family} {TABLE}", f"delete table {family} {TABLE}"]
@@ -149,7 +156,10 @@ def _family(ip: str) -> str:
 
 
 def _address_rules(ip: str, interface: str, name: str, marker: bytes) -> list[str]:
-    """Return the commands for one address. The set *name* has the interfaces on which it is claimed."""
+    """Return the nft commands for one floating address.
+
+    The nftables set *name* holds the interfaces on which a peer has claimed the address.
+    """
     if is_ipv6(ip):
         hooks = ("input", "output")
         # nft 1.0.6 has no names for the target and the options. No router forwards a packet with this hop limit.

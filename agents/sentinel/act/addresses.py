@@ -7,8 +7,8 @@ from functools import partial
 
 from quorate.agents.sentinel.background import Tasks
 from quorate.agents.sentinel.pacemaker import Cluster
+from quorate.lib.ocf import Log
 from quorate.lib.ocf.declare import NodeAttribute
-from quorate.lib.ocf.log import Log
 
 UNREACHABLE = NodeAttribute(
     "quorate-unreachable",
@@ -30,7 +30,8 @@ class UnreachableNodes:
         self._cluster = cluster
         self._tasks = Tasks(log)
         self._set_at: dict[str, float] = {}
-        # This begins empty, because an earlier sentinel may have left the attribute behind.
+        # The nodes on which this process has deleted the attribute. An earlier sentinel may have set the attribute on
+        # any node, so each node needs one deletion.
         self._cleared: set[str] = set()
 
     def update(self, now: float, *, unreachable: Collection[str], reachable: Collection[str]) -> None:

@@ -1,4 +1,4 @@
-"""Update the DNS aliases earlier than Pacemaker would. Their monitors repeat whatever fails here."""
+"""Update the DNS aliases earlier than Pacemaker would. If an update fails, the alias's monitor repeats it."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from xml.etree.ElementTree import Element
 from quorate.agents.network.dns_alias import DnsAlias
 from quorate.agents.sentinel.observe.configuration import configured_aliases
 from quorate.agents.sentinel.pacemaker import Cluster
-from quorate.lib.ocf.agent import Context
+from quorate.lib.ocf.agent import ActionContext
 from quorate.lib.ocf.params import Params
 from quorate.lib.system.cib import unmanaged_reason
 
 AGENT = "/usr/lib/ocf/resource.d/quorate/dns-alias"
-# Seconds after which an action is killed.
+# Seconds after which an action of a DNS alias is killed.
 TIMEOUT = 20.0
 
 
@@ -34,8 +34,14 @@ def of_service(configured: Mapping[str, Mapping[str, str]], port: int) -> dict[s
     return {alias: given for alias, given in configured.items() if given.get("service_port") == str(port)}
 
 
-def remove_peers(context: Context, parameters: Mapping[str, str], withdrawn: Callable[[], Collection[str]]) -> None:
-    """Call :meth:`DnsAlias.remove_records_of` in this process, because the clients need the CPUs during a failover."""
+def remove_peers(
+    context: ActionContext, parameters: Mapping[str, str], withdrawn: Callable[[], Collection[str]]
+) -> None:
+    """Remove the DNS records of the *withdrawn* nodes.
+
+    This runs the agent's code in the sentinel's process, because a new process would take CPU time from the clients
+    during a failover.
+    """
     DnsAlias(context, Params(DnsAlias.parameters, dict(parameters), lenient=True)).remove_records_of(withdrawn)
 
 

@@ -19,8 +19,8 @@ from quorate.agents.common.engine import Engine
 from quorate.agents.sentinel.background import Tasks
 from quorate.agents.sentinel.decide.reports import Situation
 from quorate.agents.sentinel.pacemaker import Cluster
-from quorate.lib.ocf.log import Log
-from quorate.lib.probes.tcp import Connection, HealthCheckError
+from quorate.lib.ocf import Log
+from quorate.lib.probes.tcp import HealthCheckError, ProbeConnection
 from quorate.lib.system.addresses import bracketed, is_ipv6
 from quorate.lib.system.deadline import Deadline
 
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 TABLE = "inet quorate_bans"
 LEASE = 15
-"""Seconds. That is enough for a restart of the sentinel."""
+"""Seconds until a block expires. A restarted sentinel can renew the block within that time."""
 COMMAND_TIMEOUT = 3.0
 FLUSH_TIMEOUT = 0.5
 
@@ -53,7 +53,10 @@ class Blocks:
 
 @dataclass(frozen=True)
 class Sessions:
-    """The TCP connections between this node and *address* that have one of these ports at that end."""
+    """Selects the TCP connections between this node and the peer at *address*.
+
+    A connection matches if its local port is in *own_ports*, or its remote port is in *its_ports*.
+    """
 
     address: str
     own_ports: tuple[int, ...] = ()
@@ -97,14 +100,14 @@ class Blocker:
         self._cluster = cluster
         self._log = log
         self._tasks = tasks
-        # A block that an earlier sentinel has left expires by itself.
+        # Blocks from an earlier run of the sentinel need no removal, because they expire.
         self._loaded = Blocks()
         self._renew_at = 0.0
         self._disconnected: dict[str, str] = {}
         self._closed: frozenset[Sessions] = frozenset()
 
     def update(self, blocks: Blocks) -> None:
-        """Make *blocks* the only ones, and renew their lease."""
+        """Replace the loaded blocks with *blocks*, and renew their lease."""
         if blocks != self._loaded or (blocks != Blocks() and time.monotonic() >= self._renew_at):
             self._tasks.start(
                 "change the blocks of sick nodes", partial(self._load, blocks), interval=0.1, then_wake=True
@@ -121,7 +124,10 @@ class Blocker:
         engines: Mapping[str, Engine],
         addresses: Mapping[str, str],
     ) -> None:
-        """Remove the *banned* node of each service, once all other members have blocked it. Readmit any other."""
+        """Disconnect the *banned* member of each service, once all other members report that they have blocked it.
+
+        If the ban of a disconnected member has ended, allow that member to rejoin.
+        """
         for service, engine in engines.items():
             node = banned.get(service, "")
             if not node and self._disconnected.pop(service, ""):
@@ -137,7 +143,7 @@ class Blocker:
                 )
 
     def close_sessions(self, sessions: Collection[Sessions]) -> None:
-        """Close those of *sessions* that the last call did not name."""
+        """Close the TCP connections of those *sessions* that the previous call did not list."""
         for each in set(sessions) - self._closed:
             self._tasks.start(f"close {each}", partial(self._close, each))
         self._closed = frozenset(sessions)
@@ -152,8 +158,14 @@ class Blocker:
         self._renew_at = time.monotonic() + LEASE / 5
 
     def _flush(self, cache: tuple[str, int]) -> None:
-        """Empty a cache that has missed this node's invalidations. It could otherwise confirm a revoked token."""
-        with suppress(HealthCheckError), Connection(self._host, cache, Deadline(time, FLUSH_TIMEOUT)) as connection:
+        """Empty a peer's memcached before unblocking it.
+
+        That cache has missed this node's invalidations, so it could confirm a revoked token.
+        """
+        with (
+            suppress(HealthCheckError),
+            ProbeConnection(self._host, cache, Deadline(time, FLUSH_TIMEOUT)) as connection,
+        ):
             connection.send(b"flush_all\r\n")
             connection.receive(256)
 

@@ -1,9 +1,9 @@
 """Make the kernel of a withdrawn node reset its remote clients, even if no process runs there.
 
-No sentinel steers the hypervisors' proxies, and their own checks need ten seconds for a node that hangs. So each
-sentinel loads nftables rules in advance, and a peer triggers them with a UDP datagram that has a secret. For LIFETIME,
-the kernel then resets every connection to those ports that does not come from a controller. The proxies' keepalives
-meet that within two seconds.
+No sentinel controls the HAProxy on a hypervisor, and that proxy's own checks need ten seconds for a node that hangs. So
+each sentinel loads nftables rules in advance, and a peer triggers them with a UDP datagram that has a secret. For
+LIFETIME, the kernel then resets every connection to the withdrawn service's ports that does not come from a controller.
+A hypervisor's proxy gets its reset with the next keepalive, within two seconds.
 """
 
 from __future__ import annotations
@@ -19,12 +19,15 @@ from quorate.lib.system.addresses import is_ipv6
 
 TABLE = "quorate_resets"
 LIFETIME = 3
-"""Seconds for which the resets outlast the last datagram."""
+"""Seconds for which a node keeps resetting its clients' connections after a peer's last request to do so."""
 COMMAND_TIMEOUT = 3.0
 
 
 class ClientResets:
-    """Obeys and sends the datagrams of *node* on the sentinels' UDP *port*, unless Corosync's *key* is empty."""
+    """Asks withdrawn peers to reset their clients, and loads the rules with which *node* obeys such requests.
+
+    The requests are datagrams to the sentinels' UDP *port*. Nothing is sent or loaded if Corosync's *key* is empty.
+    """
 
     def __init__(self, cluster: Cluster, key: bytes, node: str, port: int) -> None:
         self._cluster = cluster
@@ -37,14 +40,14 @@ class ClientResets:
         """Load the rules, unless they are loaded. Raises OSError.
 
         Args:
-            ports: The local ports by the service whose withdrawal resets them.
+            ports: For each service, the local ports whose connections are reset when the service is withdrawn.
             peers: The controllers' IP addresses.
             floating: The floating addresses, whose clients the local proxy may still lead to other nodes.
         """
         rules = self._rules(ports, peers, floating) if self._key and peers else ""
         if rules == self._loaded and (not rules or nftables.snapshot(TABLE)):
             return
-        # The secrets must not be on a command line.
+        # The rules contain secrets, so they must not be passed to nft on its command line.
         commands = f"add table inet {TABLE}\ndelete table inet {TABLE}\n{rules}"
         result = self._cluster.run(["nft", "-f", "-"], COMMAND_TIMEOUT, stdin=commands)
         if result.rc:
@@ -64,7 +67,8 @@ class ClientResets:
         ip = "ip6" if any(map(is_ipv6, peers)) else "ip"
         sources = f"{{ {', '.join(sorted(peers))} }}"
         spared = ", ".join(sorted(address for address in floating if is_ipv6(address) == (ip == "ip6")))
-        # The client's own reset must arrive. The broker would otherwise keep its consumers, and deliver calls to them.
+        # Let a client's own RST packet through. Without it, the broker would keep that client's consumers, and deliver
+        # RPC calls to them.
         clients = f"tcp flags & rst == 0 iif != lo {ip} saddr != {sources}" + (
             f" {ip} daddr != {{ {spared} }}" if spared else ""
         )

@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Any
 
 from quorate.agents.sentinel.background import Tasks
 from quorate.agents.sentinel.decide.majority import Judgement
-from quorate.agents.sentinel.decide.reports import NEVER, Finding, Situation, Step
+from quorate.agents.sentinel.decide.reports import NEVER, EscalationStep, MajorityFinding, Situation
 from quorate.agents.sentinel.pacemaker import Cluster
+from quorate.lib.ocf import Log
 from quorate.lib.ocf.declare import StateFile
-from quorate.lib.ocf.log import Log
 
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
@@ -36,7 +36,7 @@ COMMAND_TIMEOUT = 3.0
 
 
 class Decisions:
-    """For use by one thread. Files are written in the background.
+    """The record of decisions. Not thread-safe. Its files are written in the background.
 
     Attributes:
         entries: JSON data with the fields of each finding, and ``at``, ``undo`` and ``is_open``. Any thread may read
@@ -57,13 +57,18 @@ class Decisions:
         with suppress(OSError, KeyError, TypeError, ValueError):
             saved = json.loads(host.files.read(self._path))
             self._banned = {
-                each["service"]: each["node"] for each in saved if each["is_open"] and each["step"] == Step.CUT_OFF
+                each["service"]: each["node"]
+                for each in saved
+                if each["is_open"] and each["step"] == EscalationStep.CUT_OFF
             }
             self.entries = saved
         self._saved = (self.entries, self._evicted_at)
 
     def eviction_obstacle(self) -> str:
-        """Return why no node may be evicted now, or "". A clock that was set back cannot prolong that."""
+        """Return why this sentinel agrees to no eviction now, or "".
+
+        If the clock was set far back since the last eviction, that eviction does not block a new one.
+        """
         is_recent = abs(self._host.clock.time() - self._evicted_at) < EVICTION_INTERVAL
         return "the sentinels have already evicted a node within the last hour" if is_recent else ""
 
@@ -85,8 +90,11 @@ class Decisions:
         if self._saved != (self.entries, self._evicted_at):
             self._tasks.start("save the decisions", self._save, interval=1.0)
 
-    def evict(self, finding: Finding, node_id: str) -> None:
-        """Make Corosync exit on the node of *finding*. Every voter does this, so a later one may find it gone."""
+    def evict(self, finding: MajorityFinding, node_id: str) -> None:
+        """Make Corosync exit on the node that *finding* names.
+
+        Every sentinel that has voted for the eviction does this, so the node may already have left.
+        """
         self._evicted_at = self._host.clock.time()
         undo = "Pacemaker fences it. If it does not rejoin, reboot it and run there: systemctl start pacemaker"
         self._record(finding, undo)
@@ -97,7 +105,7 @@ class Decisions:
         self.entries = [entry for entry in self.entries if entry["is_open"]]
         self._evicted_at = NEVER
 
-    def _record(self, finding: Finding, undo: str) -> None:
+    def _record(self, finding: MajorityFinding, undo: str) -> None:
         what = f"{finding.service} on {finding.node}" if finding.service else finding.node
         voters = " and ".join(finding.witnesses)
         self._log.warning(f"{voters} have decided to {finding.step} {what}: {finding.evidence}. {undo}")

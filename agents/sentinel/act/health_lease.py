@@ -68,5 +68,5 @@ class HealthLeases:
             try:
                 self._host.files.remove(LEASE.path(instance, run=self._run_dir))
             except OSError:
-                # The lease will expire anyway.
+                # Ignore a failure to delete the lease, which expires by itself.
                 pass

@@ -16,7 +16,7 @@ import time
 from collections.abc import Collection
 
 from quorate.agents.sentinel.pacemaker import Cluster
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf import Log
 from quorate.lib.system.addresses import is_ipv6
 from quorate.lib.system.host import Result
 
@@ -25,7 +25,7 @@ COMMAND_TIMEOUT = 3.0
 RULE_LIFETIME = 60.0
 COMMENT = "quorate:lost"
 COMMAND_NOT_FOUND = 127
-# An expired rule stays listed until its node rejoins, so the node's own time comes first.
+# Prints the node's UTC time and then its rules. iptables also lists expired rules, and the time tells them apart.
 LIST_BLOCKS = ("sh", "-c", "date -u +%FT%T; iptables -w 2 -S OUTPUT; ip6tables -w 2 -S OUTPUT; exit 0")
 
 
@@ -52,7 +52,8 @@ class Isolation:
             *("-d", address, "-p", "tcp", "-m", "multiport", "--ports", self._ports),
             *("-m", "time", "--datestop", expiry, "-m", "comment", "--comment", COMMENT),
         ]
-        # Reject new outgoing connections immediately. On existing ones, let only RST packets through.
+        # Reject new outgoing connections to the lost node immediately. On existing connections, let only RST packets
+        # through.
         for position, rule in (
             ("1", ["--syn", "-j", "REJECT", "--reject-with", "tcp-reset"]),
             ("2", ["--tcp-flags", "RST", "NONE", "-j", "DROP"]),

@@ -13,17 +13,18 @@ from xml.etree import ElementTree
 
 from quorate.agents.sentinel.act import aliases
 from quorate.agents.sentinel.act.isolation import RULE_LIFETIME, Isolation
-from quorate.agents.sentinel.observe.membership import View
+from quorate.agents.sentinel.observe.membership import MembershipView
 from quorate.agents.sentinel.observe.membership import views as corosync_views
 from quorate.agents.sentinel.pacemaker import Cluster, node_names, unclean_nodes
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf import Log
 from quorate.lib.system.addresses import bracketed, lookup
 from quorate.lib.system.cib import unmanaged_reason
 
 COMMAND_TIMEOUT = 5.0
 # Seconds before retrying after an error from Corosync or iptables.
 RETRY_INTERVAL = 10.0
-# Seconds by which all survivors but one delay the update of the aliases, so that they repeat it only if it has failed.
+# The surviving node with the lowest id updates the DNS aliases at once. The other nodes wait for this many seconds, and
+# repeat the update only if it has failed.
 ALIAS_BACKUP_DELAY = 2.0
 
 
@@ -57,7 +58,7 @@ class LostNodeHandler:
         self._on_absence = on_absence
         self._absent: dict[int, str] = {}
         self._avoid = avoid
-        # Their names by node id.
+        # The names of the lost nodes, by node id.
         self._lost: dict[int, str] = {}
         self._instance = instance
         self._peers = peers
@@ -85,7 +86,7 @@ class LostNodeHandler:
             self.follow(corosync_views)
             time.sleep(RETRY_INTERVAL)
 
-    def follow(self, views: Callable[[], Iterator[View]]) -> None:
+    def follow(self, views: Callable[[], Iterator[MembershipView]]) -> None:
         """Handle each quorate membership from *views*. Return when it ends or after an error, which is logged once."""
         try:
             for view in views():
@@ -99,7 +100,7 @@ class LostNodeHandler:
             if str(error) != self._last_error:
                 self._last_error = str(error)
                 self._log.error(f"Cannot handle membership changes, will retry: {error}")
-        # A return would now go unnoticed.
+        # Without notifications, the return of a node would go unnoticed, so no node stays marked as lost.
         self._set_lost({})
         self._set_absent({})
 
@@ -135,9 +136,10 @@ class LostNodeHandler:
             self._log.warning(f"Cannot unblock lost nodes; the rules expire within {RULE_LIFETIME:g} s: {error}")
 
     def _unblock_members(self, members: frozenset[int], until: float = 0.0) -> None:
-        """Unblock the current members.
+        """Remove the firewall rules that block nodes which have rejoined the Corosync membership (*members*).
 
-        After an error, retry on a timer until the rules have expired, so that handling the next loss is not delayed.
+        After an error, a timer repeats the attempt, so that this thread is free to handle the next lost node. The
+        attempts end at the monotonic time *until*, when the rules have expired anyway.
         """
         until = until or time.monotonic() + RULE_LIFETIME
         try:
@@ -178,7 +180,7 @@ class LostNodeHandler:
             self._close_connections(node, address)
 
     def _addresses(self, node: str) -> list[str]:
-        # The peers may have been replaced since the caller looked.
+        # set_peers() may have removed this node in the meantime.
         address = self._peers.get(node)
         try:
             return lookup(address) if address else []

@@ -17,7 +17,7 @@ from xml.etree import ElementTree
 from quorate.agents.sentinel.command import RunningCommand
 from quorate.agents.sentinel.decide.state_machine import Incident
 from quorate.agents.sentinel.pacemaker import Cluster, report_veto
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf import Log
 
 if TYPE_CHECKING:
     from quorate.lib.system.host import Clock
@@ -37,7 +37,7 @@ class OutcomeKind(StrEnum):
 
 
 @dataclass(frozen=True)
-class Outcome:
+class IncidentOutcome:
     """The result of handling an incident. *retry* is true if it was suppressed for a reason that may be temporary."""
 
     incident: Incident
@@ -63,7 +63,7 @@ class Reporter:
         *,
         is_current: Callable[[Incident], bool],
         needs_delay: Callable[[Incident], bool],
-        on_outcome: Callable[[Outcome], object],
+        on_outcome: Callable[[IncidentOutcome], object],
     ) -> None:
         self._cluster = cluster
         self._clock = clock
@@ -141,11 +141,13 @@ class Reporter:
         except Exception as error:
             self._log_once(f"Unexpected error while reporting a failure\n{traceback.format_exc()}")
             for incident in remaining:
-                self._on_outcome(Outcome(incident, OutcomeKind.FAILED, f"{type(error).__name__}: {error}"))
+                self._on_outcome(IncidentOutcome(incident, OutcomeKind.FAILED, f"{type(error).__name__}: {error}"))
 
-    def _outcomes(self, incidents: list[Incident]) -> Iterator[Outcome]:
+    def _outcomes(self, incidents: list[Incident]) -> Iterator[IncidentOutcome]:
         active = [incident for incident in incidents if not incident.cancelled]
-        yield from (Outcome(incident, OutcomeKind.CANCELLED) for incident in incidents if incident not in active)
+        yield from (
+            IncidentOutcome(incident, OutcomeKind.CANCELLED) for incident in incidents if incident not in active
+        )
         if not active:
             return
         try:
@@ -154,7 +156,7 @@ class Reporter:
         except (OSError, ElementTree.ParseError) as error:
             self._log_once(f"Cannot query the CIB, leaving failures to Pacemaker's monitors: {error}")
             yield from (
-                Outcome(incident, OutcomeKind.SUPPRESSED, f"cannot query the CIB: {error}", retry=True)
+                IncidentOutcome(incident, OutcomeKind.SUPPRESSED, f"cannot query the CIB: {error}", retry=True)
                 for incident in active
             )
             return
@@ -163,19 +165,21 @@ class Reporter:
         for incident in active:
             veto = report_veto(cib, incident.key.instance, node)
             if veto.reason:
-                yield Outcome(incident, OutcomeKind.SUPPRESSED, veto.reason, retry=veto.retry)
+                yield IncidentOutcome(incident, OutcomeKind.SUPPRESSED, veto.reason, retry=veto.retry)
             elif not self._is_current(incident):
-                yield Outcome(incident, OutcomeKind.SUPPRESSED, "the process is no longer registered with the sentinel")
+                yield IncidentOutcome(
+                    incident, OutcomeKind.SUPPRESSED, "the process is no longer registered with the sentinel"
+                )
             elif incident.cancelled:
-                yield Outcome(incident, OutcomeKind.CANCELLED)
+                yield IncidentOutcome(incident, OutcomeKind.CANCELLED)
             else:
                 try:
                     running.append((incident, self._cluster.report_failure(incident.key.instance)))
                 except OSError as error:
-                    yield Outcome(incident, OutcomeKind.FAILED, f"crm_resource: {error.strerror}")
+                    yield IncidentOutcome(incident, OutcomeKind.FAILED, f"crm_resource: {error.strerror}")
         for incident, command in running:
             result = command.result()
             if result.rc == 0:
-                yield Outcome(incident, OutcomeKind.REPORTED)
+                yield IncidentOutcome(incident, OutcomeKind.REPORTED)
             else:
-                yield Outcome(incident, OutcomeKind.FAILED, result.last_line())
+                yield IncidentOutcome(incident, OutcomeKind.FAILED, result.last_line())

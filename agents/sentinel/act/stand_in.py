@@ -1,8 +1,8 @@
 """Answer for a floating address that Pacemaker still has on a withdrawn node.
 
-The copy has the longest prefix, so IPaddr2 does not take it for its own. It also has a short lifetime in the kernel, so
-it ends by itself. An interface can have an IPv6 address only once, and IPaddr2 must be able to add it later. So that
-copy is on the loopback interface, and the clients learn of it only from the claims.
+The stand-in adds a copy of the address with the longest prefix, which IPaddr2 ignores. The copy has a short lifetime in
+the kernel, so it expires by itself. An interface can have an IPv6 address only once, and IPaddr2 must be able to add
+the address later. So an IPv6 copy is on the loopback interface, and only the claims announce it to the clients.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ STANDS_IN = NodeAttribute(
     if_lost="Pacemaker may choose another node, which closes the clients' connections once more.",
 )
 LIFETIME = 4
-"""Seconds for which a copy outlasts the votes for it."""
+"""Seconds until the kernel deletes this node's copy of a floating address, unless the copy is renewed."""
 COMMAND_TIMEOUT = 2.0
 
 
@@ -37,29 +37,31 @@ class Copies:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self._interfaces: dict[str, str] = {}
-        # An earlier sentinel may have left any attribute behind, so one that is missing here is unknown.
+        # By IP address, whether this process has set or deleted the attribute STANDS_IN. For an address that is missing
+        # here, the attribute is unknown, because an earlier sentinel may have set it.
         self._published: dict[str, bool] = {}
 
     @property
     def exist(self) -> bool:
-        """Whether :meth:`renew` has left any."""
+        """Whether the last :meth:`renew` has left a copy of any floating address on this node."""
         return bool(self._interfaces)
 
     def renew(self, addresses: Collection[FloatingAddress], kept: Collection[str] = ()) -> None:
-        """Add or renew the copies of *addresses*. Let those of the IP addresses in *kept* expire, and delete others."""
+        """Add or renew the copies of *addresses*. Leave the copies in *kept* to expire, and delete all other copies."""
         for ip in self._interfaces.keys() - {address.ip for address in addresses} - set(kept):
-            # This fails if the copy has expired.
+            # The result is ignored, because the command fails if the kernel has already deleted the expired copy.
             self._cluster.run(
                 ["ip", "address", "delete", _with_prefix(ip), "dev", self._interfaces.pop(ip)], COMMAND_TIMEOUT
             )
         for address in addresses:
             interface = self._interfaces[address.ip] = "lo" if is_ipv6(address.ip) else address.interface()
-            # With no preferred lifetime, the kernel does not choose it as the source of this node's own connections.
+            # With a preferred lifetime of 0, the kernel does not use the copied address as the source of this node's
+            # own connections.
             lifetime = ("valid_lft", str(LIFETIME), "preferred_lft", "0")
             self._run("ip", "address", "replace", _with_prefix(address.ip), "dev", interface, *lifetime)
 
     def is_published(self, wanted: dict[str, bool]) -> bool:
-        """Return whether :meth:`publish` would do nothing."""
+        """Return whether this process has set or deleted each address's attribute STANDS_IN as *wanted* says."""
         return wanted.items() <= self._published.items()
 
     def publish(self, wanted: dict[str, bool]) -> None:

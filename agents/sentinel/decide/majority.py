@@ -1,20 +1,41 @@
 """Turn the suspicions of :mod:`.rule` into withdrawals, cut-offs and evictions. There is no I/O here.
 
-Every sentinel calls :func:`judge` with the reports that it has, and withdraws what the result names. The two further
-steps need the votes of all other nodes.
+A *withdrawal* sends no more clients to an instance. A *cut-off* removes a member from its database or broker cluster,
+and begins a *ban*, during which the member may not rejoin. An *eviction* removes a whole node from Corosync, so that
+Pacemaker fences the node. Every sentinel calls :func:`judge` with the reports that it has, and carries out the
+withdrawals in the result. A cut-off needs the votes of all other members, and an eviction those of all other nodes.
+
+A sentinel votes to cut off a member if all of these conditions hold:
+
+1. The member is an outlier. For a majority of the sentinels, requests to the member have failed or been late for
+   2.75 s (CUT_OFF_AFTER) of the last 8 s (WINDOW), and still are. A request counts as late after 0.2 s (LATE), and only
+   if it takes at least 4 times (CONTRAST) as long as the same request to another node. A member that hangs is thus
+   withdrawn after about 1.5 s, and cut off after about 3 s. The parameter ``time_scale`` multiplies these times.
+   The member's own sentinel can supply the evidence too: its readiness check or its requests to the peers are late
+   for as long, unlike those of the other nodes. A member that reports a defect which needs a restart qualifies at once.
+2. The member does harm. On every other member, the readiness check or a request to the member's queue has been late for
+   1.25 s (WITHDRAW_AFTER). Alternatively, another member reports blocked clients, or the member reports such a defect.
+3. The other members are a majority of the configured members, their sentinels hear each other, and each has just
+   confirmed that it has all acknowledged data. None of them is suspected too.
+4. No task explains the delay, such as a state transfer or a schema change. A task is no explanation if the member also
+   fails plain requests, which need only the network and the CPU.
+5. No other node's sentinel has a restriction, such as maintenance mode or the parameter ``sick_nodes=report``.
+
+:mod:`quorate.agents.galera.engine` lists the steps that then follow for Galera. A first ban lasts 60 s. A ban that
+begins within an hour after the end of the cluster's last ban lasts twice as long as that one, up to an hour.
 
 Invariants:
     1. Each service is withdrawn on at most one node, and each cluster has at most one member banned.
-    2. A member is cut off only while the other members' own work waits. They are a majority of the configured members,
-       hear each other, and have just confirmed that they have all acknowledged data.
-    3. A sentinel votes against only one member of a cluster within WINDOW, and not in that time after its start. So
-       late or lost reports cannot remove two members.
-    4. A ban ends when its time is over and the node answers in time. It also ends if no majority holds it.
-    5. A penalty that closely follows another one of the same service lasts twice as long, on whichever node. So a cause
-       that stays, or that follows the clients, interrupts them ever more rarely.
-    6. A node is evicted only after it has failed its peers' plain requests for EVICT_AFTER, and if every cluster can do
-       without it.
-    7. Nothing but a withdrawal happens while a sentinel has a restriction, such as maintenance.
+    2. A member is cut off only while the remaining members are a majority that has all acknowledged data.
+    3. A sentinel votes against only one member of a cluster within WINDOW, and casts no vote within WINDOW after its
+       own start. So late or lost reports cannot remove two members.
+    4. A ban ends when its time is over and the member's node answers in time. A ban also ends if a majority of the
+       members has not upheld it for WINDOW, or if a sentinel reports a restriction.
+    5. A withdrawal or ban that closely follows another one of the same service lasts twice as long, on whichever node.
+       So a fault that persists, or that moves with the clients, interrupts the clients ever more rarely.
+    6. A node is evicted only after it has failed its peers' plain requests for 60 s (EVICT_AFTER), and only if every
+       cluster can do without the node.
+    7. Nothing but a withdrawal happens while a sentinel has a restriction.
 """
 
 from __future__ import annotations
@@ -28,19 +49,19 @@ from quorate.agents.sentinel.decide.reports import (
     NEVER,
     READY,
     WHOLE_NODE,
-    Finding,
+    EscalationStep,
+    MajorityFinding,
     NodeReport,
     Penalty,
     Situation,
-    Step,
     is_majority,
 )
 from quorate.agents.sentinel.decide.rule import CUT_OFF_AFTER, WINDOW, WITHDRAW_AFTER, Suspicion
 
-FIRST_LENGTH = {Step.WITHDRAW: WINDOW, Step.CUT_OFF: 60.0}
+FIRST_LENGTH = {EscalationStep.WITHDRAW: WINDOW, EscalationStep.CUT_OFF: 60.0}
 LONGEST_PENALTY = 3600.0
-RELAPSE_TIME = {Step.WITHDRAW: 60.0, Step.CUT_OFF: 3600.0}
-"""Seconds after the end of a penalty within which the next one is a relapse."""
+RELAPSE_TIME = {EscalationStep.WITHDRAW: 60.0, EscalationStep.CUT_OFF: 3600.0}
+"""If a new withdrawal or ban begins within this many seconds after the last one has ended, it lasts twice as long."""
 EVICT_AFTER = 60.0
 
 
@@ -50,22 +71,23 @@ class Judgement:
 
     Attributes:
         started_at: When this sentinel started.
-        due: The cut-offs and the eviction that are due. Those without an obstacle are this sentinel's votes.
-        to_confirm: The services whose members should confirm their data, because such a step may soon be due.
+        due: The cut-offs and the eviction that are due. This sentinel votes for those that have no obstacle.
+        to_confirm: The services whose members should confirm their data, because a cut-off or an eviction may soon be
+            due.
         voted: The node against which this sentinel has last voted, and when.
-        useless: The node that fails its peers' plain requests, with the first and the last time of that.
+        useless: The node that fails its peers' plain requests, with the times at which that was first and last seen.
     """
 
     started_at: float
     withdrawals: Mapping[str, Penalty] = field(default_factory=dict)
     bans: Mapping[str, Penalty] = field(default_factory=dict)
     suspicions: tuple[Suspicion, ...] = ()
-    due: tuple[Finding, ...] = ()
+    due: tuple[MajorityFinding, ...] = ()
     to_confirm: frozenset[str] = frozenset()
     voted: Mapping[str, tuple[str, float]] = field(default_factory=dict)
     useless: tuple[str, float, float] = ("", NEVER, NEVER)
 
-    def votes(self) -> tuple[Finding, ...]:
+    def votes(self) -> tuple[MajorityFinding, ...]:
         return tuple(finding for finding in self.due if not finding.obstacle)
 
     def penalties(self) -> tuple[Penalty, ...]:
@@ -75,13 +97,16 @@ class Judgement:
     def bans_in_force(self) -> dict[str, Penalty]:
         return {service: ban for service, ban in self.bans.items() if ban.ended_at is None}
 
-    def findings(self) -> list[Finding]:
-        """Return the furthest step for each service on a node. A node's withdrawal hides those of its services."""
+    def findings(self) -> list[MajorityFinding]:
+        """Return the most severe step that is due or in force for each service on each node.
+
+        If a whole node is withdrawn, the withdrawals of its single services are omitted.
+        """
         in_force = [penalty.finding for penalty in self.penalties()]
         whole = {finding.node for finding in in_force if finding.service == WHOLE_NODE}
-        findings: dict[tuple[str, str], Finding] = {}
+        findings: dict[tuple[str, str], MajorityFinding] = {}
         for finding in (*self.due, *in_force):
-            if not (finding.step is Step.WITHDRAW and finding.service and finding.node in whole):
+            if not (finding.step is EscalationStep.WITHDRAW and finding.service and finding.node in whole):
                 findings.setdefault((finding.node, finding.service), finding)
         return list(findings.values())
 
@@ -104,7 +129,7 @@ def judge(situation: Situation, previous: Judgement) -> Judgement:
                 to_confirm.add(service)
             if suspicion.seconds >= CUT_OFF_AFTER and _does_harm(situation, service, suspicion.node, waits):
                 obstacle = next(_cut_off_obstacles(situation, judgement, service, suspicion), "")
-                due.append(_finding(situation, replace(suspicion, service=service), Step.CUT_OFF, obstacle))
+                due.append(_finding(situation, replace(suspicion, service=service), EscalationStep.CUT_OFF, obstacle))
     if eviction := _eviction(situation, judgement):
         due.append(eviction)
         to_confirm.update(() if situation.eviction_obstacle else situation.clusters)
@@ -113,7 +138,10 @@ def judge(situation: Situation, previous: Judgement) -> Judgement:
 
 
 def essentials(report: NodeReport) -> tuple[object, ...]:
-    """Return those parts of *report* whose change calls for a decision at once. The rest can wait for a second."""
+    """Return the parts of *report* whose change needs an immediate decision.
+
+    A change in any other part can wait for the routine decision, once a second.
+    """
     steps = (WITHDRAW_AFTER, CUT_OFF_AFTER)
     return (
         {
@@ -131,8 +159,11 @@ def essentials(report: NodeReport) -> tuple[object, ...]:
     )
 
 
-def agreed(situation: Situation, service: str) -> Finding | None:
-    """Return the step against a member of *service*, or against a WHOLE_NODE, for which all other nodes vote."""
+def agreed(situation: Situation, service: str) -> MajorityFinding | None:
+    """Return the cut-off of a member of *service* for which all other members vote, or None.
+
+    If *service* is WHOLE_NODE, return the eviction for which all other nodes vote.
+    """
     votes = {
         voter: vote for voter, report in situation.reports.items() for vote in report.votes if vote.service == service
     }
@@ -144,17 +175,17 @@ def agreed(situation: Situation, service: str) -> Finding | None:
 
 
 def pardoned(judgement: Judgement, now: float) -> Judgement:
-    """Return *judgement* without its relapses, and with the time of each penalty over."""
+    """Return *judgement* with each ban and withdrawal expiring *now*, and with earlier relapses forgotten."""
 
-    def shortened(penalties: Mapping[str, Penalty], step: Step) -> dict[str, Penalty]:
+    def shortened(penalties: Mapping[str, Penalty], step: EscalationStep) -> dict[str, Penalty]:
         in_force = {service: each for service, each in penalties.items() if each.ended_at is None}
-        # With half of the first length, the next penalty is a first one.
+        # A relapse doubles the length, so half of FIRST_LENGTH gives the next penalty the first length.
         return {service: replace(each, until=now, length=FIRST_LENGTH[step] / 2) for service, each in in_force.items()}
 
     return replace(
         judgement,
-        withdrawals=shortened(judgement.withdrawals, Step.WITHDRAW),
-        bans=shortened(judgement.bans, Step.CUT_OFF),
+        withdrawals=shortened(judgement.withdrawals, EscalationStep.WITHDRAW),
+        bans=shortened(judgement.bans, EscalationStep.CUT_OFF),
     )
 
 
@@ -162,12 +193,12 @@ def _others(situation: Situation, service: str, node: str) -> list[str]:
     return sorted(set(situation.clusters.get(service, situation.nodes)) - {node})
 
 
-def _finding(situation: Situation, suspicion: Suspicion, step: Step, obstacle: str = "") -> Finding:
+def _finding(situation: Situation, suspicion: Suspicion, step: EscalationStep, obstacle: str = "") -> MajorityFinding:
     member = situation.member(suspicion.node, suspicion.service)
     detail = member.confirmation.detail if member and member.confirmation else ""
     if member and not detail:
         detail = situation.reports[suspicion.node].services[suspicion.service].verdict.reason
-    return Finding(
+    return MajorityFinding(
         node=suspicion.node,
         service=suspicion.service,
         step=step,
@@ -178,15 +209,18 @@ def _finding(situation: Situation, suspicion: Suspicion, step: Step, obstacle: s
     )
 
 
-def _next_penalty(finding: Finding, last: Penalty | None, now: float) -> Penalty:
+def _next_penalty(finding: MajorityFinding, last: Penalty | None, now: float) -> Penalty:
     length = FIRST_LENGTH[finding.step]
     if last and last.ended_at is not None and now - last.ended_at < RELAPSE_TIME[finding.step]:
         length = min(2 * last.length, LONGEST_PENALTY)
     return Penalty(finding=finding, length=length, until=now + length, confirmed_at=now)
 
 
-def _held_by_peers(situation: Situation, step: Step) -> dict[str, dict[str, Penalty]]:
-    """Return the peers' penalties by service and holder, except those that a node holds against itself."""
+def _held_by_peers(situation: Situation, step: EscalationStep) -> dict[str, dict[str, Penalty]]:
+    """Return the withdrawals or bans in the peers' reports, by service and by reporting peer.
+
+    A penalty that a peer reports against itself is left out.
+    """
     held: dict[str, dict[str, Penalty]] = {}
     for holder, report in situation.reports.items():
         for penalty in report.penalties:
@@ -206,20 +240,22 @@ def _withdrawals(situation: Situation, judgement: Judgement) -> dict[str, Penalt
     now = situation.now
     penalties = dict(judgement.withdrawals)
     if _is_young(situation, judgement):
-        for service, held in _held_by_peers(situation, Step.WITHDRAW).items():
+        for service, held in _held_by_peers(situation, EscalationStep.WITHDRAW).items():
             penalties.setdefault(service, held[min(held)])
     for suspicion in judgement.suspicions:
         last = penalties.get(suspicion.service)
-        finding = _finding(situation, suspicion, Step.WITHDRAW)
+        finding = _finding(situation, suspicion, EscalationStep.WITHDRAW)
         if last is None or last.ended_at is not None:
             penalties[suspicion.service] = _next_penalty(finding, last, now)
         elif last.finding.node == suspicion.node:
             if last.confirmed_at < now:
                 penalties[suspicion.service] = replace(last, finding=finding, until=now + last.length, confirmed_at=now)
         elif suspicion.service == WHOLE_NODE and now - last.confirmed_at >= WINDOW:
-            # A node that is sick now matters more than one that may relapse.
+            # Only one node can be withdrawn. Withdraw the node that is sick now, instead of the node that has recovered
+            # and may relapse.
             penalties[WHOLE_NODE] = _next_penalty(finding, None, now)
-    # A node whose members are cut off has few services left to show that it is still sick, so one is enough.
+    # A node whose database and broker are cut off runs few services that can be probed. So a single late service is
+    # enough to keep the whole node withdrawn.
     still_late = {each.node for each in judgement.suspicions if each.request is Request.PLAIN}
     for service, penalty in penalties.items():
         has_left = penalty.finding.node in situation.absent or penalty.finding.node not in situation.nodes
@@ -233,7 +269,7 @@ def _withdrawals(situation: Situation, judgement: Judgement) -> dict[str, Penalt
 
 
 def _strongest(situation: Situation, suspicions: Collection[Suspicion], service: str) -> Suspicion | None:
-    """Return the strongest evidence against a member of *service*, or that which the peers have against its node."""
+    """Return the longest-lasting suspicion of a member of *service*, or the peers' suspicion of its whole node."""
     relevant = [
         each
         for each in suspicions
@@ -286,13 +322,16 @@ def _obstacles(situation: Situation, judgement: Judgement, service: str, node: s
 
 
 def _restrictions(situation: Situation, suspect: str) -> Iterator[str]:
-    """A sick node's own restriction does not count, because it may only say that its Pacemaker hangs."""
+    """Yield each node's reason for allowing no cut-off or eviction, such as maintenance mode.
+
+    The node *suspect* is left out, because its reason may only be that its own Pacemaker hangs.
+    """
     return (report.restriction for node, report in situation.reports.items() if report.restriction and node != suspect)
 
 
 def _bans(situation: Situation, judgement: Judgement) -> dict[str, Penalty]:
     bans = dict(judgement.bans)
-    held = _held_by_peers(situation, Step.CUT_OFF)
+    held = _held_by_peers(situation, EscalationStep.CUT_OFF)
     for service in situation.clusters.keys() | bans.keys() | held.keys():
         ban = bans.get(service)
         if ban and ban.ended_at is None:
@@ -305,13 +344,14 @@ def _bans(situation: Situation, judgement: Judgement) -> dict[str, Penalty]:
 
 
 def _begun(situation: Situation, judgement: Judgement, service: str, held: Mapping[str, Penalty]) -> Penalty | None:
-    """Return the ban that begins now, given those that the peers hold."""
+    """Return the ban that begins now, if any. *held* has the bans that the peers already hold."""
     now = situation.now
     last = judgement.bans.get(service)
     has_just_ended = last is not None and last.ended_at is not None and now - last.ended_at < WINDOW
     voted_against, voted_at = judgement.voted.get(service, ("", NEVER))
     for ban in held.values():
-        # A peer has seen all votes, even if this sentinel has since taken back its own.
+        # A peer's ban proves that the peer has seen all votes. So adopt the ban if this sentinel has recently voted for
+        # it, even if this sentinel no longer does.
         has_voted = voted_against == ban.finding.node and now - voted_at < WINDOW
         if ban.finding.node == situation.node or (
             (has_voted or _is_young(situation, judgement)) and not has_just_ended
@@ -328,7 +368,8 @@ def _continued(situation: Situation, judgement: Judgement, ban: Penalty, held: M
     node, service = ban.finding.node, ban.finding.service
     holders = {holder for holder, other in held.items() if other.finding.node == node}
     if node == situation.node:
-        # Only the other nodes decide. A sentinel that hears none of them keeps what it knew last.
+        # A node does not decide when its own ban ends, but follows its peers' reports. If it hears no peer, the ban
+        # stays as it is.
         if holders:
             return replace(ban, until=max(held[holder].until for holder in holders), confirmed_at=now)
         return replace(ban, ended_at=now) if len(situation.reports) > 1 else ban
@@ -367,7 +408,7 @@ def _useless(situation: Situation, previous: Judgement, suspicions: Collection[S
     return (failing[0], now, now) if failing else ("", NEVER, NEVER)
 
 
-def _eviction(situation: Situation, judgement: Judgement) -> Finding | None:
+def _eviction(situation: Situation, judgement: Judgement) -> MajorityFinding | None:
     node, since, seen_at = judgement.useless
     if seen_at < situation.now or seen_at - since < EVICT_AFTER:
         return None
@@ -376,4 +417,4 @@ def _eviction(situation: Situation, judgement: Judgement) -> Finding | None:
         obstacles += _obstacles(situation, judgement, service, node) if node in members or not members else ()
     suspicion = next(each for each in judgement.suspicions if each.node == node and each.service == WHOLE_NODE)
     suspicion = replace(suspicion, evidence=f"It has been useless for {seen_at - since:.0f} s. {suspicion.evidence}")
-    return _finding(situation, suspicion, Step.EVICT, next(filter(None, obstacles), ""))
+    return _finding(situation, suspicion, EscalationStep.EVICT, next(filter(None, obstacles), ""))

@@ -15,21 +15,21 @@ NOT_READY = "not ready"
 UNKNOWN = "unknown"
 NEVER = float("-inf")
 WHOLE_NODE = ""
-"""Stands for the name of a service where all services of a node are meant."""
+"""The service name that means all services of a node."""
 PROXY = "haproxy"
 """The service through which a node's other services reach the database, the brokers and Keystone."""
 
 
 @dataclass(frozen=True)
-class Verdict:
-    """The result of one readiness check. *is_broken* stands for :class:`quorate.lib.ocf.readiness.LocalFault`."""
+class ReadinessVerdict:
+    """The result of one readiness check. *is_broken* is set after a :class:`quorate.lib.ocf.readiness.LocalFault`."""
 
     state: str
     reason: str = ""
     is_broken: bool = False
 
 
-NOT_CHECKED = Verdict(UNKNOWN, "Not checked yet")
+NOT_CHECKED = ReadinessVerdict(UNKNOWN, "Not checked yet")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -38,8 +38,8 @@ class Member:
 
     Attributes:
         nodes, client_service, test_queue: See :class:`quorate.agents.common.engine.Engine`.
-        since: When its sentinel began to watch this process.
-        confirmation: Its state a moment ago. None unless a cut-off or an eviction may soon be due.
+        since: When the member's sentinel began to watch the member's process.
+        confirmation: The member's recently queried state. None unless a cut-off or an eviction may soon be due.
     """
 
     nodes: tuple[str, ...]
@@ -50,20 +50,20 @@ class Member:
 
 
 @dataclass(frozen=True)
-class Report:
+class InstanceReport:
     """What a sentinel knows about one of its instances.
 
     Attributes:
         agent: The name of the resource agent.
         withdrawn: Whether the instance has withdrawn itself.
         ready_at: When the last successful check began.
-        port: The TCP port on which the peers may open connections at will, or 0.
+        port: The TCP port to which the peers' probes may connect without sending a request, or 0.
         writer: A proxy's choice of a database server. See :func:`quorate.agents.network.writer.choose`.
         scheme: ``http`` or ``https`` if that port is one of an API or a web site, or else "".
     """
 
     agent: str
-    verdict: Verdict = NOT_CHECKED
+    verdict: ReadinessVerdict = NOT_CHECKED
     withdrawn: bool = False
     ready_at: float = NEVER
     port: int = 0
@@ -75,7 +75,7 @@ class Report:
 class Target(NamedTuple):
     """One kind of *request* to a *service* on a *node*, or through the floating *address* that this node holds.
 
-    A service is the name of an agent, or a text with a space, such as "link eth1".
+    *service* is the name of an agent. Any other measured thing has a name with a space, such as "link eth1".
     """
 
     node: str
@@ -85,9 +85,10 @@ class Target(NamedTuple):
 
 
 class Lateness(NamedTuple):
-    """For how many *seconds* of the window a target has failed or been late. It *is_current* if that persists.
+    """For how many *seconds* within the last WINDOW the requests to a target have failed or been late.
 
-    *alone* is the part of that time in which it was far slower than the same request to another node, or than normal.
+    *is_current* is true if the requests are still late. *alone* is the part of *seconds* in which the requests were
+    also far slower than the same request to another node, or than the normal delay.
     """
 
     seconds: float = 0.0
@@ -95,25 +96,25 @@ class Lateness(NamedTuple):
     alone: float = 0.0
 
 
-class Step(StrEnum):
+class EscalationStep(StrEnum):
     WITHDRAW = "withdraw"
     CUT_OFF = "cut off"
     EVICT = "evict"
 
 
 @dataclass(frozen=True, kw_only=True)
-class Finding:
+class MajorityFinding:
     """The *step* that is due for a *service* on a sick *node*.
 
     Attributes:
         cause: The kind of request that fails or is late.
-        witnesses: The nodes whose measurements show it.
-        obstacle: Why the step is only reported, or "".
+        witnesses: The nodes whose measurements show the problem.
+        obstacle: Why the step is only reported and not carried out, or "".
     """
 
     node: str
     service: str
-    step: Step
+    step: EscalationStep
     cause: str
     evidence: str
     witnesses: tuple[str, ...]
@@ -122,15 +123,15 @@ class Finding:
 
 @dataclass(frozen=True, kw_only=True)
 class Penalty:
-    """A withdrawal or a ban, which lasts for *length* seconds and at least *until* that time.
+    """A withdrawal or a ban. *length* is its duration in seconds, and *until* is the earliest time at which it ends.
 
     Attributes:
         confirmed_at: For a withdrawal, when there was last evidence. For a ban, when a majority last held it.
-        ended_at: None while it is in force. It is kept afterwards, so that a relapse is recognised.
+        ended_at: None while the penalty is in force. An ended penalty is kept, so that a relapse is recognised.
         has_returned: After a ban, the member has run for long enough to get clients again.
     """
 
-    finding: Finding
+    finding: MajorityFinding
     length: float
     until: float
     confirmed_at: float
@@ -148,13 +149,13 @@ class StandIn:
 
 @dataclass(frozen=True, kw_only=True)
 class NodeReport:
-    """One datagram of a sentinel.
+    """The report that one sentinel sends to its peers in a datagram.
 
     Attributes:
-        instances: Its reports by resource id.
-        lateness: All targets that it measures.
-        hears: The peers whose datagrams it receives.
-        restriction: Why it allows no step beyond a withdrawal, or "".
+        instances: The reports of the sender's instances, by resource id.
+        lateness: The lateness of each target that the sender measures.
+        hears: The peers whose datagrams the sender receives.
+        restriction: Why the sender allows no cut-off or eviction, or "".
         votes: The cut-offs and the eviction to which it agrees.
         penalties: The withdrawals and bans that it holds.
         blocks: The services whose banned member it has blocked.
@@ -165,11 +166,11 @@ class NodeReport:
         is_older_version: It has version 0.4.0, which sends only *instances*, *hears*, *restriction* and *connected*.
     """
 
-    instances: Mapping[str, Report]
+    instances: Mapping[str, InstanceReport]
     lateness: Mapping[Target, Lateness] = field(default_factory=dict)
     hears: frozenset[str] = frozenset()
     restriction: str = ""
-    votes: tuple[Finding, ...] = ()
+    votes: tuple[MajorityFinding, ...] = ()
     penalties: tuple[Penalty, ...] = ()
     blocks: frozenset[str] = frozenset()
     pardons: frozenset[str] = frozenset()
@@ -179,13 +180,13 @@ class NodeReport:
     is_older_version: bool = False
 
     @cached_property
-    def services(self) -> dict[str, Report]:
-        """Its instances by the name of their agent."""
+    def services(self) -> dict[str, InstanceReport]:
+        """The sender's instances, by the name of their agent."""
         return {report.agent: report for report in self.instances.values()}
 
     @cached_property
     def members(self) -> dict[str, Member]:
-        """Its members of clusters by the name of their agent."""
+        """The sender's members of database and broker clusters, by the name of their agent."""
         return {report.agent: report.member for report in self.instances.values() if report.member}
 
 
@@ -195,11 +196,11 @@ class Situation:
 
     Attributes:
         node: The node of that sentinel.
-        nodes: All nodes that are configured to run one.
-        reports: The current reports, including its own.
+        nodes: All nodes that are configured to run a sentinel.
+        reports: The current reports, including this sentinel's own report.
         silent: The last report of each node that has fallen silent, but has not left Corosync.
         absent: The nodes that have left Corosync.
-        lost: Those of them that have not left cleanly.
+        lost: The absent nodes that did not leave cleanly.
         eviction_obstacle: Why this sentinel agrees to no eviction, or "".
     """
 

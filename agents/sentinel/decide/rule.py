@@ -1,14 +1,14 @@
-"""The one rule: a node is suspected if work with it fails or is late, and the same work is far better elsewhere.
+"""Suspect a node if requests to it fail or are late, while the same requests to other nodes are far faster.
 
 Each sentinel times requests to its peers, and :class:`Window` adds up for how long each target has been late. The
 reports thus form a table with a row for each observer. :func:`suspicions` reads that table in three directions: what
-the peers see of a node, what a node sees of its peers, and what it sees of itself. The last two rest on one sentinel,
-so they must last for CUT_OFF_AFTER even for a withdrawal.
+the peers see of a node, what a node sees of its peers, and what it sees of itself. The last two directions depend on a
+single sentinel. So in these directions, even a withdrawal needs CUT_OFF_AFTER seconds of lateness.
 
 Invariants:
     1. A suspicion of another node needs the measurements of a majority, so no node can accuse one alone.
-    2. A delay that all nodes share names none of them. Nor does it name the last node to recover from it, until the
-       others have been well for most of the window.
+    2. If all nodes are equally slow, no node is suspected. The last node to recover from such a delay is suspected only
+       after the other nodes have been on time for most of the window.
 """
 
 from __future__ import annotations
@@ -22,15 +22,21 @@ from quorate.agents.sentinel.decide.reports import PROXY, WHOLE_NODE, Lateness, 
 
 # All times are seconds at a time_scale of 1.
 LATE = 0.2
-"""A request is late from this age. TCP takes at least as long to repeat a lost segment."""
+"""A request counts as late after this many seconds without an answer.
+
+TCP takes at least as long to retransmit a lost segment.
+"""
 WINDOW = 8.0
 WITHDRAW_AFTER = 1.25
 CUT_OFF_AFTER = 2.75
-"""The lateness within WINDOW for each step. With LATE and the wait for the next request, they are about 1.5 and 3 s."""
+"""The seconds of lateness within WINDOW that lead to a withdrawal, and to a cut-off.
+
+With LATE and the wait for the next request, these steps follow about 1.5 s and 3 s after a fault begins.
+"""
 CONTRAST = 4.0
-"""How many times worse than elsewhere the work must be, both in each sample and over the window."""
+"""How many times slower than on another node a request must be, both in each sample and over the whole window."""
 RECENT = 0.6
-"""Lateness counts as going on for this long."""
+"""A target still counts as currently late for this many seconds after its last late sample."""
 
 
 @dataclass(frozen=True)
@@ -49,7 +55,10 @@ class Window:
         self._samples: deque[_LateSample] = deque()
 
     def add(self, now: float, elapsed: float, delays: Mapping[Target, float]) -> dict[Target, Lateness]:
-        """Add the *delays* that stand for the last *elapsed* seconds. Return the lateness of each of their targets."""
+        """Add a sample with each target's delay, which covers the last *elapsed* seconds.
+
+        Returns the lateness of each target in *delays*.
+        """
         now /= self._scale
         if late := [target for target, delay in delays.items() if delay >= LATE * self._scale]:
             alone = [target for target in late if delays[target] >= CONTRAST * self._normal_delay(delays, target)]
@@ -67,7 +76,8 @@ class Window:
 
     def _normal_delay(self, delays: Mapping[Target, float], target: Target) -> float:
         if target.request in (Request.OWN_CHECK, Request.CPU_TIME):
-            # A node times these only on itself. They are often just late there, as when it starts another service.
+            # A node's own checks and CPU waits cannot be compared with another node's measurement, so use LATE as their
+            # normal delay. They are often slightly late, for example while the node starts another service.
             return LATE * self._scale
         same_request = (delay for other, delay in delays.items() if other != target and other[1:] == target[1:])
         return min(same_request, default=0.0)
@@ -80,7 +90,8 @@ class Suspicion:
     Attributes:
         service: WHOLE_NODE, a service, or "address IP" for a floating address.
         seconds: For how long the *request* has been late for each of the *witnesses*.
-        is_own_report: Only the node's own sentinel can measure the request. The witnesses have measured their own.
+        is_own_report: Only the suspected node's own sentinel can measure the request. The witnesses have measured the
+            same request on their own nodes, for comparison.
     """
 
     node: str
@@ -93,13 +104,14 @@ class Suspicion:
 
 
 def suspicions(situation: Situation) -> list[Suspicion]:
-    """Return all that stands out and persists. For each service on a node, the strongest evidence comes first."""
+    """Return every current outlier. For each service on a node, the strongest evidence comes first."""
     late = {
         (observer, target)
         for observer, report in situation.reports.items()
         for target, lateness in report.lateness.items()
         if lateness.is_current and lateness.seconds >= WITHDRAW_AFTER
-        # Any mirror can delay a queue, so this shows harm but not who does it.
+        # A slow mirror on any node can delay a queue. So a late LED_QUEUE request shows that clients wait, but not
+        # which node is at fault.
         if target.request is not Request.LED_QUEUE
     }
     found = [*_broken_members(situation), *_isolation(situation)]
@@ -114,7 +126,10 @@ def suspicions(situation: Situation) -> list[Suspicion]:
 
 
 def waiting_time(situation: Situation, observer: str, service: str, suspect: str = "") -> float:
-    """Return for how long the own work of *observer* with *service* has waited, or 0 if that has ended."""
+    """Return the seconds for which *observer*'s own use of *service* has been late, or 0 if it is no longer late.
+
+    That use is the node's readiness check, and its requests to a queue that *suspect* leads.
+    """
     member = situation.member(observer, service)
     if member is None:
         return 0.0
@@ -127,7 +142,7 @@ def waiting_time(situation: Situation, observer: str, service: str, suspect: str
 
 
 def held_up(situation: Situation, seconds: float = WINDOW / 2) -> list[str]:
-    """Return the services whose own work has waited for *seconds* on every member that reports."""
+    """Return the clustered services whose readiness checks have been late for *seconds* on all reporting members."""
     services = []
     for service in situation.clusters:
         observers = [node for node in situation.reports if situation.member(node, service)]
@@ -137,23 +152,27 @@ def held_up(situation: Situation, seconds: float = WINDOW / 2) -> list[str]:
 
 
 def _is_api(situation: Situation, service: str) -> bool:
-    """An API is also late when its workers are busy, so that says little about a machine or its network."""
+    """Return whether *service* is an HTTP API.
+
+    An API is also late when its workers are only busy, so a late API says little about a machine or its network.
+    """
     reports = (*situation.reports.values(), *situation.silent.values())
     return any(report.services[service].scheme for report in reports if service in report.services)
 
 
-def _stands_out(lateness: Lateness | None, elsewhere: Collection[float], at_least: float) -> bool:
+def _is_outlier(lateness: Lateness | None, elsewhere: Collection[float], at_least: float) -> bool:
     return lateness is not None and bool(elsewhere) and lateness.seconds >= max(at_least, CONTRAST * min(elsewhere))
 
 
 def _seen_by_peers(situation: Situation, target: Target) -> Iterator[Suspicion]:
-    """Yield *target* if it is late for a majority, and the same request to a third node is not."""
+    """Yield a suspicion of *target* if a majority finds it late, while the same request to a third node is on time."""
     witnessed = {}
     for observer, report in situation.reports.items():
         measured = report.lateness.get(target, Lateness())
-        # On hosts that are all busy, one can be a little slower for a long time.
+        # Count only the time in which the target was far slower than the other nodes. If all hosts are busy, one host
+        # can be a little slower for a long time without being faulty.
         outlying = Lateness(measured.alone, measured.is_current)
-        if observer != target.node and _stands_out(outlying, _baseline(situation, observer, target), WITHDRAW_AFTER):
+        if observer != target.node and _is_outlier(outlying, _baseline(situation, observer, target), WITHDRAW_AFTER):
             witnessed[observer] = outlying
     if target.address:
         service, subject = f"address {target.address}", f"requests to {target.service} through {target.address}"
@@ -163,7 +182,7 @@ def _seen_by_peers(situation: Situation, target: Target) -> Iterator[Suspicion]:
 
 
 def _baseline(situation: Situation, observer: str, target: Target) -> list[float]:
-    """Return what *observer* can compare with *target*."""
+    """Return the lateness of the other targets with which *observer* can compare *target*."""
     row = situation.reports[observer].lateness
     direct = target._replace(address="")
     elsewhere = [
@@ -172,17 +191,22 @@ def _baseline(situation: Situation, observer: str, target: Target) -> list[float
         if other.node not in (observer, target.node) and other[1:] == direct[1:]
     ]
     if target.address and elsewhere:
-        # A proxy uses all instances, so any of them can explain its delay.
+        # Compare a floating address with the slowest instance, because the proxy behind the address uses all instances,
+        # and any of them can explain its delay.
         return [max(elsewhere)]
     if _is_api(situation, target.service):
-        # While the database or the broker waits, it is chance on which node all workers wait too.
+        # Raise the baseline while the database or the broker is late, because all workers of an API can then be blocked
+        # on any node, by chance.
         shared = [lateness.seconds for other, lateness in row.items() if other.request is Request.OWN_CHECK]
         return [max(seconds, *shared, 0.0) for seconds in elsewhere]
     return elsewhere
 
 
 def _seen_of_peers(situation: Situation, target: Target) -> Iterator[Suspicion]:
-    """Yield the node of *target* if a majority is late for it, but not for a third node. Only a sender sees a loss."""
+    """Yield a suspicion of *target*'s node if that node finds most peers late, and the other nodes do not.
+
+    This finds a node that loses packets, because only the sender of a packet can see its loss.
+    """
     rows = {observer: report.lateness for observer, report in situation.reports.items()}
     witnessed = {}
     for peer in rows.keys() - {target.node}:
@@ -190,10 +214,10 @@ def _seen_of_peers(situation: Situation, target: Target) -> Iterator[Suspicion]:
         elsewhere = [
             row[at_peer].seconds for name, row in rows.items() if name not in (peer, target.node) and at_peer in row
         ]
-        if _stands_out(rows[target.node].get(at_peer), elsewhere, CUT_OFF_AFTER):
+        if _is_outlier(rows[target.node].get(at_peer), elsewhere, CUT_OFF_AFTER):
             witnessed[peer] = rows[target.node][at_peer]
     if target.request is Request.PLAIN:
-        # All services on that node are clients of the peers.
+        # Suspect the whole node, because all of its services are clients of the peers' services.
         subject = f"its own requests to the other nodes' {target.service}"
         found = _suspicion(situation, target, witnessed, subject)
         yield from (replace(each, service=WHOLE_NODE, is_own_report=True) for each in found)
@@ -202,14 +226,14 @@ def _seen_of_peers(situation: Situation, target: Target) -> Iterator[Suspicion]:
 
 
 def _seen_of_itself(situation: Situation, target: Target) -> Iterator[Suspicion]:
-    """Yield *target* if it is late for its own node, and the same on the nodes of a majority is not."""
+    """Yield a suspicion of *target* if its own node finds it late, while a majority's own checks are on time."""
     measured = situation.reports[target.node].lateness.get(target, Lateness())
-    # A check that hangs was already late before it was far too slow.
+    # A hung check becomes an outlier at CONTRAST times LATE. Count the time before that too.
     own = Lateness(min(measured.seconds, measured.alone + CONTRAST * LATE), measured.is_current)
     witnessed = {}
     for peer, report in situation.reports.items():
         same = report.lateness.get(target._replace(node=peer))
-        if peer != target.node and same is not None and _stands_out(own, [same.seconds], CUT_OFF_AFTER):
+        if peer != target.node and same is not None and _is_outlier(own, [same.seconds], CUT_OFF_AFTER):
             witnessed[peer] = own
     service, subject = (
         (WHOLE_NODE, "requests to its proxy") if target.service == PROXY else (target.service, target.request)
@@ -238,7 +262,7 @@ def _suspicion(
 
 
 def _broken_members(situation: Situation) -> Iterator[Suspicion]:
-    """Yield each member that has found a defect in itself which only a restart removes, unless all have."""
+    """Yield a suspicion of each member that reports a defect which needs a restart, if a majority reports none."""
     for service, nodes in situation.clusters.items():
         verdicts = {
             node: report.services[service].verdict
@@ -259,7 +283,10 @@ def _broken_members(situation: Situation) -> Iterator[Suspicion]:
 
 
 def _isolation(situation: Situation) -> Iterator[Suspicion]:
-    """Yield this node if it neither hears nor reaches a majority. The peers cannot then turn its clients away."""
+    """Yield a suspicion of this node if it neither hears nor reaches a majority.
+
+    The node must then withdraw itself, because its peers cannot tell it their decision.
+    """
     unanswered = {
         target.node
         for target, lateness in situation.reports[situation.node].lateness.items()
@@ -278,7 +305,10 @@ def _isolation(situation: Situation) -> Iterator[Suspicion]:
 
 
 def _whole_nodes(situation: Situation, found: Collection[Suspicion]) -> Iterator[Suspicion]:
-    """Yield each node on which several services fail plain requests, because only the machine is common to those."""
+    """Yield a suspicion of each whole node on which several services fail plain requests.
+
+    The machine is the only thing that those services have in common.
+    """
     plain = [each for each in found if each.request is Request.PLAIN and each.service and " " not in each.service]
     for node in sorted({suspicion.node for suspicion in plain}):
         strongest, *others = (suspicion for suspicion in plain if suspicion.node == node)

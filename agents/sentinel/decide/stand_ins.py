@@ -1,6 +1,6 @@
 """Decide which node answers for a floating address until Pacemaker has moved it off a withdrawn node.
 
-Pacemaker must first stop the address on its holder, or fence that node. Neither is quick if the holder hangs.
+Pacemaker must first stop the address on its holder, or fence that node. Both steps are slow if the holder hangs.
 
 Invariants:
     1. A node stands in only while a majority votes for it. Each sentinel votes for one node, so there is at most one.
@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
-from quorate.agents.sentinel.decide.reports import PROXY, READY, Finding, Situation, StandIn, is_majority
+from quorate.agents.sentinel.decide.reports import PROXY, READY, MajorityFinding, Situation, StandIn, is_majority
 
 HANDOVER_TIME = 30.0
 """Seconds that Pacemaker gets to move the address after the holder has returned or released it."""
@@ -20,21 +20,27 @@ HANDOVER_TIME = 30.0
 
 @dataclass(frozen=True)
 class Vote:
-    """A vote for *stand_in*, whose holder was last seen withdrawn at the time *needed_at*."""
+    """This sentinel's vote for a *stand_in*. *needed_at* is when the address's holder was last seen withdrawn."""
 
     stand_in: StandIn
     needed_at: float
 
 
 def holder_of(situation: Situation, address: str) -> str:
-    """Return the node that has *address*, or "" unless there is exactly one. A silent node may since have lost it."""
+    """Return the node that holds *address*, or "" unless exactly one node reports holding it.
+
+    The last report of a silent node counts only if no other node has the address, because that report may be outdated.
+    """
     holders = [node for node, report in situation.reports.items() if address in report.holds]
     holders = holders or [node for node, report in situation.silent.items() if address in report.holds]
     return holders[0] if len(holders) == 1 else ""
 
 
-def avoided_nodes(findings: Collection[Finding]) -> set[str]:
-    """Return the nodes that the addresses must leave: a finding names all of them, or a part of their network."""
+def avoided_nodes(findings: Collection[MajorityFinding]) -> set[str]:
+    """Return the nodes that the floating addresses must leave.
+
+    On such a node, the whole node, a floating address or the address's link is withdrawn.
+    """
     return {finding.node for finding in findings if not finding.service or " " in finding.service}
 
 
@@ -51,7 +57,8 @@ def votes(
     result = {}
     for address in addresses:
         proposed = [report.stand_ins[address] for report in situation.reports.values() if address in report.stand_ins]
-        # A sentinel that has restarted has no report from a holder that hangs.
+        # Prefer the holder that the peers' votes name, because a restarted sentinel has no report from a holder that
+        # hangs.
         holder = next((each.holder for each in proposed), holder_of(situation, address))
         has_released = holder in situation.reports and address not in situation.reports[holder].holds
         if (holder in avoided or (holder in situation.lost and address in previous)) and not has_released:

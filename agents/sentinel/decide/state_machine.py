@@ -21,13 +21,15 @@ from quorate.lib.ocf.watch_records import WatchRecord
 FAILURE_THRESHOLD = 3
 # A check that times out returns slightly early, so this fraction of the timeout counts as all of it.
 TIMEOUT_TOLERANCE = 0.99
-# Seconds between retries of a suppressed report, and until it is left to Pacemaker's monitors.
+# Seconds between two attempts to report a failure whose report was vetoed, and seconds until the sentinel leaves that
+# failure to Pacemaker's monitors.
 SUPPRESSED_RETRY_INTERVAL = 2.0
 SUPPRESSED_RETRY_LIMIT = 30.0
-# Attempts if crm_resource fails, and the seconds between them.
+# How often a report is attempted if crm_resource fails, and the seconds between the attempts.
 REPORT_ATTEMPTS = 3
 REPORT_RETRY_INTERVAL = 1.0
-# More reports than this within the window (seconds) are a crash loop. It ends after a window without an exit.
+# An instance with more than this many reported failures within CRASH_LOOP_WINDOW seconds is in a crash loop. The crash
+# loop ends when the process has not exited for that long.
 CRASH_LOOP_REPORTS = 3
 CRASH_LOOP_WINDOW = 120.0
 

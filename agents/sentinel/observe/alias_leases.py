@@ -1,4 +1,7 @@
-"""Grant health leases to the DNS aliases. Their depth-0 check costs far less here than in a new Python process."""
+"""Check the DNS aliases in the sentinel, so that their depth-0 monitors can be skipped (see health leases).
+
+The check costs far less in the sentinel than in a new Python process.
+"""
 
 from __future__ import annotations
 
@@ -7,8 +10,8 @@ from typing import TYPE_CHECKING
 
 from quorate.agents.network.dns_alias import DnsAlias
 from quorate.agents.sentinel.pacemaker import Cluster
-from quorate.lib.ocf.agent import Context
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf import Log
+from quorate.lib.ocf.agent import ActionContext
 from quorate.lib.ocf.params import Params
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import OcfError
@@ -16,13 +19,13 @@ from quorate.lib.rc import OcfError
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
-# Seconds between the checks of an alias, and for one check.
+# The interval and the timeout of an alias's check, in seconds.
 CHECK_INTERVAL = 5.0
 CHECK_TIMEOUT = 1.0
 
 
 class AliasChecks:
-    """Checks the aliases whose parameters *configured* returns by resource id. It changes no record."""
+    """Checks the DNS aliases without changing a record. *configured* returns their parameters by resource id."""
 
     def __init__(
         self, host: Host, log: Log, cluster: Cluster, configured: Callable[[], dict[str, dict[str, str]]]
@@ -53,7 +56,9 @@ class AliasChecks:
 
     def _is_settled(self, alias: str, parameters: dict[str, str]) -> bool:
         node = self._cluster.known_node
-        context = Context(self._host, self._log, instance=alias, action="monitor", timeout=CHECK_TIMEOUT, node=node)
+        context = ActionContext(
+            self._host, self._log, instance=alias, action="monitor", timeout=CHECK_TIMEOUT, node=node
+        )
         try:
             return DnsAlias(context, Params(DnsAlias.parameters, parameters, lenient=True)).is_settled()
         except (HealthCheckError, OcfError, OSError):

@@ -7,23 +7,24 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
 from quorate.agents.capacity import Reading, Unmeasured, measure
-from quorate.lib.ocf.agent import Agent, Context
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf import Log
+from quorate.lib.ocf.agent import ActionContext, Agent
 from quorate.lib.ocf.watch_records import WatchRecord
 
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
-# Seconds for which a result is used.
+# Seconds for which the readings are cached.
 LIFETIME = 120.0
-# Seconds for all programs and queries.
+# The total timeout in seconds of the programs and queries that take the readings.
 TIMEOUT = 20.0
 
 
 class Capacity:
-    """A cache that a thread fills, so that a hung disk cannot block the event loop. Without scrapes, it reads nothing.
+    """Caches the capacity readings for the metrics.
 
-    *load* returns the agent class for an agent name.
+    A thread renews the readings after a scrape, so that a hung disk cannot block the event loop. *load* returns the
+    agent class for an agent name.
     """
 
     def __init__(self, host: Host, log: Log, load: Callable[[str], type[Agent]]) -> None:
@@ -52,7 +53,7 @@ class Capacity:
     def _read(self, records: Iterable[WatchRecord]) -> None:
         agents = []
         for record in records:
-            context = Context(self._host, self._log, instance=record.instance, action="metrics", timeout=TIMEOUT)
+            context = ActionContext(self._host, self._log, instance=record.instance, action="metrics", timeout=TIMEOUT)
             try:
                 agents.append(self._load(record.agent).create(context, record.parameters))
             except Exception as error:

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 # Seconds between rounds of checks, and the random variation as a fraction of that.
 CHECK_INTERVAL = 1.0
 JITTER = 0.04
-# Check timeouts in seconds: in the shared thread, and the minimum in a dedicated thread.
+# The timeout in seconds of a check in the shared thread, and the minimum timeout of a check in a dedicated thread.
 FAST_TIMEOUT = 0.2
 MIN_SLOW_TIMEOUT = 1.0
 # A sleep or check that overruns by this many seconds means that the sentinel itself was paused or starved of CPU.
@@ -129,10 +129,11 @@ class CheckScheduler:
     def _check(self, checker: HealthChecker) -> None:
         started = self._clock.monotonic()
         result = checker.check(FAST_TIMEOUT)
-        # Report a stall before the result, so that the state machine discards a check that it interrupted.
+        # Report a stall of the sentinel before the check's result, so that the state machine discards a check that the
+        # stall interrupted.
         on_time = self._heartbeat(FAST_TIMEOUT)
         if result is not None:
-            # A timeout this short makes the instance suspect, but does not count towards a failure.
+            # A check that exceeds FAST_TIMEOUT marks the instance as suspect, but does not count towards a failure.
             self._on_result(result)
         slow = self.heartbeat_at - started >= FAST_TIMEOUT * 0.95
         if not slow or (not on_time and result is not None and not result.timed_out):

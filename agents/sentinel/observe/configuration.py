@@ -1,4 +1,4 @@
-"""The sentinel's copy of the CIB. A Pacemaker that fails or hangs neither takes it away nor delays its readers."""
+"""The sentinel's copy of the CIB, which stays readable without delay while Pacemaker fails or hangs."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 CIB_FILE = "/var/lib/pacemaker/cib/cib.xml"
 """Pacemaker rewrites this file after each change of the configuration."""
 CIB_LIFETIME = 60.0
-"""Seconds until the CIB is read again in any case, because the status section is not in that file."""
+"""Seconds until the CIB is read again even if CIB_FILE is unchanged. That file lacks the CIB's status section."""
 CIB_RETRY = 5.0
 READ_WAIT = 1.0
 """Seconds for which a reader may wait for a changed CIB."""
@@ -37,10 +37,10 @@ def configured_aliases(cib: ElementTree.Element) -> dict[str, dict[str, str]]:
 
 
 class Settings:
-    """What the sentinel needs from one version of the *cib*. In an empty one, nothing is managed."""
+    """What the sentinel needs from one version of the *cib*. An empty CIB makes every resource unmanaged."""
 
     def __init__(self, cib: ElementTree.Element) -> None:
-        # Most of the CIB is operation history, which is of no use here.
+        # Drop the operation history, which is most of the CIB and is not needed here.
         for state in cib.iterfind("status/node_state"):
             for history in state.findall("lrm"):
                 state.remove(history)
@@ -106,7 +106,8 @@ class Configuration:
             self.settings = Settings(ElementTree.fromstring(self._cluster.query()))
             self._expires = self._host.clock.monotonic() + CIB_LIFETIME
         except (OSError, ElementTree.ParseError):
-            # The file still shows whether maintenance has begun. Without it, the last settings stay.
+            # If the live CIB cannot be queried, read Pacemaker's CIB file, which also shows whether a resource is in
+            # maintenance. If that file is unreadable too, keep the old settings.
             with suppress(OSError, ElementTree.ParseError):
                 if self._cluster.known_node:
                     self.settings = Settings(ElementTree.fromstring(self._host.files.read(CIB_FILE)))

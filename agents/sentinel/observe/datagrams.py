@@ -1,8 +1,9 @@
 """The format of the sentinels' datagrams: a signature, followed by JSON, which may be compressed with zlib.
 
-The key derives from Corosync's, which only root on a cluster node can read. Nothing is encrypted, and the reasons are
-redacted. Times are sent as ages, so the clocks need not agree. A later version may append fields to any list.
-It needs a new key for a new step or request, because a datagram with an unknown one is discarded.
+The signing key is derived from Corosync's key, which only root on a cluster node can read. Nothing is encrypted, and
+the reasons are redacted. Times are sent as ages, so the clocks need not agree. A later version may append fields to any
+list. A new step or request needs a new JSON key, because a sentinel discards a datagram with an unknown step or
+request.
 """
 
 from __future__ import annotations
@@ -20,26 +21,29 @@ from quorate.agents.sentinel.decide.reports import (
     NOT_READY,
     READY,
     UNKNOWN,
-    Finding,
+    EscalationStep,
+    InstanceReport,
     Lateness,
+    MajorityFinding,
     Member,
     NodeReport,
     Penalty,
-    Report,
+    ReadinessVerdict,
     StandIn,
-    Step,
     Target,
-    Verdict,
 )
 
 MAX_REASON = 240
-"""Characters."""
+"""The maximum length of a reason, in characters."""
 _SIGNATURE_SIZE = 32
 
 
 @dataclass(frozen=True)
 class Stamp:
-    """Identifies a datagram by a random name for the *run* of its sentinel, and by that node's monotonic *time*."""
+    """Identifies a datagram.
+
+    *run* is a random name for the sending process, and *time* is the sender's monotonic time.
+    """
 
     run: str
     time: float
@@ -62,12 +66,12 @@ class Datagram:
 def encode(key: bytes, datagram: Datagram, now: float, *, compress: bool = True) -> bytes:
     """Return the signed *datagram*. *now* is the monotonic time.
 
-    Without *compress*, it needs several IP fragments, of which a lossy link or a firewall can drop any.
+    An uncompressed datagram needs several IP fragments, and is lost if a link or a firewall drops one of them.
     """
     report = datagram.report
     message = {
         "node": datagram.node,
-        # Version 0.4.0 requires these two keys.
+        # A sentinel of version 0.4.0 requires these two keys in a datagram.
         "time": 0,
         "votes": [],
         "stamp": [datagram.stamp.run, datagram.stamp.time],
@@ -151,24 +155,24 @@ def _decode_report(message: Mapping[str, Any], now: float) -> NodeReport:
     )
 
 
-def _encode_finding(finding: Finding) -> list[Any]:
+def _encode_finding(finding: MajorityFinding) -> list[Any]:
     evidence = finding.evidence[: 2 * MAX_REASON]
     return [finding.node, finding.service, finding.step, finding.cause, evidence, finding.witnesses]
 
 
-def _decode_finding(fields: list[Any]) -> Finding:
+def _decode_finding(fields: list[Any]) -> MajorityFinding:
     node, service, step, cause, evidence, witnesses, *_ = fields
-    return Finding(
+    return MajorityFinding(
         node=str(node),
         service=str(service),
-        step=Step(step),
+        step=EscalationStep(step),
         cause=str(cause),
         evidence=str(evidence),
         witnesses=tuple(map(str, witnesses)),
     )
 
 
-def _encode_instance(report: Report, now: float) -> list[Any]:
+def _encode_instance(report: InstanceReport, now: float) -> list[Any]:
     return [
         report.agent,
         report.verdict.state,
@@ -178,7 +182,7 @@ def _encode_instance(report: Report, now: float) -> list[Any]:
         None if report.ready_at == NEVER else round(now - report.ready_at, 3),
         report.port,
         report.writer,
-        # Version 0.4.0 reads these two.
+        # Placeholders for two fields that a sentinel of version 0.4.0 still reads.
         False,
         None,
         report.scheme,
@@ -186,12 +190,12 @@ def _encode_instance(report: Report, now: float) -> list[Any]:
     ]
 
 
-def _decode_instance(fields: list[Any], now: float) -> Report:
+def _decode_instance(fields: list[Any], now: float) -> InstanceReport:
     agent, state, reason, is_broken, withdrawn, age, port, writer, _, _, *newer = fields
     scheme, member, *_ = newer or ("", None)
-    return Report(
+    return InstanceReport(
         str(agent),
-        Verdict(state if state in (READY, NOT_READY) else UNKNOWN, str(reason), is_broken=bool(is_broken)),
+        ReadinessVerdict(state if state in (READY, NOT_READY) else UNKNOWN, str(reason), is_broken=bool(is_broken)),
         withdrawn=bool(withdrawn),
         ready_at=NEVER if age is None else now - age,
         port=port if isinstance(port, int) and port in range(65536) else 0,

@@ -1,8 +1,8 @@
 """Exchange reports between the sentinels, in one UDP datagram per peer and second, or four while anything is late.
 
-Nothing here blocks, so a hung peer cannot delay a sentinel. A datagram is current only if it echoes a recent one of the
-receiver. That rules out replays and late votes without comparing the nodes' clocks. A starved sentinel is too slow for
-that, so its datagrams are still kept as the last word of their node.
+Nothing here blocks, so a hung peer cannot delay a sentinel. A datagram is current only if it echoes the stamp of a
+recent datagram from the receiver. That rules out replays and late votes without comparing the nodes' clocks. A sentinel
+that is starved of CPU echoes too late, so each node's last datagram is kept even if it is outdated.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ class Received:
     """The last datagram of a peer, which arrived at the monotonic time *at*.
 
     Attributes:
-        has_recent_echo: Whether it was current when it arrived.
+        has_recent_echo: Whether the datagram echoed a recent stamp of this node, and so was current on arrival.
     """
 
     at: float
@@ -89,10 +89,11 @@ class Exchange:
         self._received = {name: received for name, received in self._received.copy().items() if name in peers}
 
     def send(self, report: NodeReport) -> None:
-        """Send *report* to every peer. Errors are ignored, because what a peer misses is unknown to it."""
+        """Send *report* to every peer. Errors are ignored, because a peer treats a missing report as unknown."""
         now = self._clock.monotonic()
         datagram = Datagram(node=self._node, stamp=Stamp(self._run, now), echoes=self._echoes, report=report)
-        # Version 0.4.0 cannot read a compressed datagram.
+        # Compress the datagram only for peers that are newer than version 0.4.0, which cannot read a compressed
+        # datagram.
         newer = {node for node, last in self._received.items() if not last.datagram.report.is_older_version}
         kinds = {node in newer for node in self.addresses}
         data = {compress: encode(self.key, datagram, now, compress=compress) for compress in kinds}
@@ -137,7 +138,8 @@ class Exchange:
             is_valid = is_recent and (previous is None or _is_later(datagram, previous))
         if is_valid:
             self._received[datagram.node] = Received(now, datagram, has_recent_echo=is_recent)
-        # A peer needs an echo before it can send a valid datagram. A replay must not replace that of a working peer.
+        # Echo the stamp of a new peer, which needs it to send a valid datagram. A replayed datagram must not replace
+        # the stamp of a working peer.
         if is_valid or previous is None:
             self._echoes[datagram.node] = datagram.stamp
 
@@ -147,5 +149,6 @@ class Exchange:
 
 
 def _is_later(datagram: Datagram, previous: Datagram) -> bool:
-    # A restart of the sentinel does not reset the monotonic clock, and a reboot takes longer than LIFETIME.
+    # Comparing the sender's monotonic times is safe. A restart of its sentinel does not reset that clock, and a reboot
+    # takes longer than LIFETIME, so that the previous datagram has expired.
     return datagram.stamp.time > previous.stamp.time

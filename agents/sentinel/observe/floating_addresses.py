@@ -27,12 +27,12 @@ class FloatingAddress:
     resource: str = ""
 
     def interface(self) -> str:
-        """Return the interface on which this node would have it, or ""."""
+        """Return the interface on which this node would configure the address, or ""."""
         return self.nic or routed_interface(self.ip)
 
 
 def floating_addresses(cib: Element) -> tuple[FloatingAddress, ...]:
-    """Return the valid addresses of the IPaddr2 resources. A cloned one does not float, and is left out."""
+    """Return the valid addresses of the IPaddr2 resources. A cloned resource is left out, because it does not move."""
     cloned = set(cib.iterfind("configuration/resources/clone//primitive"))
     addresses = []
     for primitive in cib.iterfind("configuration/resources//primitive[@type='IPaddr2']"):
@@ -43,7 +43,7 @@ def floating_addresses(cib: Element) -> tuple[FloatingAddress, ...]:
             ip = ip_address(values.get("ip", "").partition("%")[0])
         except ValueError:
             continue
-        # IPaddr2 accepts a label, as in "eth0:1".
+        # Remove a label from the interface's name. IPaddr2 accepts one, as in "eth0:1".
         nic = values.get("nic", "").partition(":")[0]
         addresses.append(FloatingAddress(str(ip), nic, values.get("cidr_netmask", ""), primitive.get("id", "")))
     return tuple(addresses)
@@ -51,7 +51,10 @@ def floating_addresses(cib: Element) -> tuple[FloatingAddress, ...]:
 
 @dataclass(frozen=True)
 class HeldAddress:
-    """An address that this node has on an Ethernet *interface*. A stand-in's copy *expires*."""
+    """A floating address on this node's Ethernet *interface*.
+
+    *expires* is true for an address with a limited lifetime, such as the temporary copy that a sentinel adds.
+    """
 
     ip: str
     interface: str
@@ -73,14 +76,14 @@ def held_addresses(cluster: Cluster, ips: Collection[str]) -> list[HeldAddress]:
 
 
 class AddressChanges:
-    """Tells whether an address of this node has come or gone, so that :func:`held_addresses` is rarely needed."""
+    """Tells whether an IP address was added or removed, so that :func:`held_addresses` is rarely needed."""
 
     def __init__(self) -> None:
         self._socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.NETLINK_ROUTE)
         self._socket.bind((0, _ADDRESS_GROUPS))
 
     def have_come(self) -> bool:
-        """Return whether there has been a change since the last call."""
+        """Return whether an IP address was added to or removed from this node since the last call."""
         has_changed = False
         while True:
             try:
@@ -88,7 +91,7 @@ class AddressChanges:
             except BlockingIOError:
                 return has_changed
             except OSError:
-                # The kernel has dropped some messages.
+                # The kernel has dropped some netlink messages, so assume that an address has changed.
                 return True
             has_changed = True
 

@@ -7,8 +7,8 @@ from dataclasses import KW_ONLY, dataclass
 from typing import TYPE_CHECKING, Protocol
 
 from quorate.agents.sentinel.decide.state_machine import ProcessKey
-from quorate.lib.ocf.agent import Agent, Context
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf import Log
+from quorate.lib.ocf.agent import ActionContext, Agent
 from quorate.lib.ocf.watch_records import WatchRecord
 from quorate.lib.system import process as processes
 from quorate.lib.system.deadline import Deadline
@@ -29,7 +29,7 @@ class CheckableAgent(Protocol):
 
 # Seconds, for agents without a check_timeout parameter.
 DEFAULT_CHECK_TIMEOUT = 5.0
-# How many of the agent's checks in a row are left out while the readiness check succeeds, which implies most of them.
+# While the more thorough readiness check succeeds, this many of the agent's health checks are skipped in a row.
 SKIPPED_WHILE_READY = 2
 
 
@@ -129,7 +129,7 @@ class HealthChecker:
     def _load_agent(self) -> CheckableAgent:
         if self._agent is None:
             agent_class = self._load(self.watched.agent)
-            context = Context(
+            context = ActionContext(
                 self._host,
                 self._log,
                 instance=self.watched.instance,

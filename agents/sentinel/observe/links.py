@@ -23,37 +23,43 @@ from quorate.agents.sentinel.decide.reports import Target
 from quorate.agents.sentinel.observe.floating_addresses import FloatingAddress
 from quorate.agents.sentinel.observe.pings import PingSocket
 from quorate.agents.sentinel.observe.routes import default_gateways
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf import Log
 from quorate.lib.system.addresses import is_ipv6
 
 ETHERTYPE = 0x88B5
 """IEEE 802's "Local Experimental Ethertype 1"."""
 BROADCAST = b"\xff" * 6
 TIMEOUT = 3.25
-"""Seconds without an answer until a link has failed. It exceeds a stall of 2 s plus a round of 1 s."""
+"""Seconds without an answer after which a link counts as failed.
+
+The time is longer than a host's stall of 2 s plus one round of heartbeats (1 s).
+"""
 GATEWAY_TIMEOUT = 1.25
 ROUND_INTERVAL = 0.9
 HANDSHAKE_TIME = 2.0
-"""Further seconds for the first answer of a peer."""
+"""Extra seconds that a peer gets for its first answer, before its link counts as failed."""
 REFRESH_INTERVAL = 10.0
 """Seconds between two readings of the routes and interfaces."""
 MAX_BATCH = 256
-"""The packets that a round reads from one socket."""
+"""The maximum number of packets that a round reads from one socket."""
 FLOOD = 64
-"""With this many foreign packets in one round, the kernel may have dropped ours, so silence proves nothing."""
+"""After this many invalid or unrelated packets in a round, a missing answer does not count as a failure.
+
+The kernel may have dropped the answer because the socket's buffer was full.
+"""
 
 _MAX_PACKET = 1500
 _SIGNATURE_SIZE = 32
 
 
 class Links:
-    """The probes of *node*, for use by one thread. Without Corosync's *key* they are off: anyone could forge them."""
+    """The link probes of *node*. Not thread-safe. They are disabled without Corosync's *key*, which signs them."""
 
     def __init__(self, log: Log, key: bytes, node: str) -> None:
         self._log = log
         self._key = hmac.digest(key, b"quorate links", "sha256") if key else b""
         self._node = node
-        # A restarted sentinel continues above its former numbers.
+        # Start from the clock, so that the sequence numbers keep rising after a restart of the sentinel.
         self._sequence = time_ns()
         self._addresses: tuple[FloatingAddress, ...] = ()
         self._refresh_at = 0.0
@@ -121,7 +127,8 @@ class Links:
         interfaces = {}
         for address in self._addresses:
             subject = f"link {address.nic or address.ip}"
-            # An interface that is down has no routes.
+            # Keep the previously found interface if no route names one now, because an interface that is down has no
+            # routes.
             previous = self._interface_by_subject.get(subject, "")
             interfaces[subject] = address.interface() or previous
         self._interface_by_subject = interfaces
@@ -164,14 +171,15 @@ class Links:
 
 @dataclass(frozen=True)
 class _Heartbeat:
-    """*heard* has a sequence number for each node."""
+    """One frame. *heard* maps each peer to the last sequence number that was received from it."""
 
     node: str
     sequence: int
     heard: dict[str, int]
 
     def encode(self, key: bytes) -> bytes:
-        # This is longer than Ethernet's minimum, so no padding is added. Version 0.4.0 requires the key "ip".
+        # The frame is longer than Ethernet's minimum, so no padding is added that would break the signature. A sentinel
+        # of version 0.4.0 requires the key "ip".
         body = json.dumps(vars(self) | {"ip": ""}).encode()
         return hmac.digest(key, body, "sha256") + body
 
@@ -190,7 +198,7 @@ class _Heartbeat:
 
 @dataclass
 class _Peer:
-    """*acknowledged* is the last of our sequence numbers that needs no answer any more. The times are monotonic."""
+    """The state of one peer, with monotonic times. *acknowledged* is the last sequence number that it has answered."""
 
     acknowledged: int
     appeared_at: float
@@ -224,7 +232,7 @@ class _Probe:
             self._frames.sendto(heartbeat.encode(self._key), (self._interface, ETHERTYPE, 0, 0, BROADCAST))
 
     def view(self, subject: str, now: float) -> dict[tuple[str, str], bool]:
-        """Return this interface's part of the result of :meth:`Links.observe`."""
+        """Return for each peer whether traffic passes both ways on this interface. See :meth:`Links.observe`."""
         view = {}
         for name, peer in self._peers.items():
             if peer.answered_at is not None:
@@ -239,7 +247,7 @@ class _Probe:
         self._frames.close()
 
     def _read_heartbeats(self, sequence: int, now: float) -> None:
-        # The highest number of this round counts, so a peer may restart with lower ones.
+        # Compare sequence numbers only within this round, because a restarted peer may continue with lower numbers.
         heard: dict[str, int] = {}
         foreign = 0
         for frame in _waiting_frames(self._frames):

@@ -18,7 +18,7 @@ _LISTENER_TYPE = "3"
 
 
 @dataclass(frozen=True)
-class Listener:
+class HttpListener:
     """Where a *service* accepts HTTP requests. The *endpoint* is an IP address and a port."""
 
     service: str
@@ -26,7 +26,7 @@ class Listener:
     has_tls: bool = False
 
 
-def read_listeners(host: Host, socket: str, deadline: Deadline) -> list[Listener]:
+def read_listeners(host: Host, socket: str, deadline: Deadline) -> list[HttpListener]:
     """Return the listeners that are named ``http`` or ``https``. Raises HealthCheckError.
 
     HAProxy shows only the listeners of proxies that have ``option socket-stats``.
@@ -35,5 +35,5 @@ def read_listeners(host: Host, socket: str, deadline: Deadline) -> list[Listener
     for row in csv.DictReader(ask(host, socket, "show stat", deadline).splitlines()):
         address, port = split_port(row.get("addr") or "")
         if row.get("type") == _LISTENER_TYPE and row["svname"] in ("http", "https") and numeric(address):
-            listeners.append(Listener(row["# pxname"], (numeric(address), int(port)), row["svname"] == "https"))
+            listeners.append(HttpListener(row["# pxname"], (numeric(address), int(port)), row["svname"] == "https"))
     return listeners

@@ -1,4 +1,4 @@
-"""This node's member of a database or broker cluster, as the other sentinels get to know it."""
+"""The local member of a database or broker cluster, and its report to the other sentinels."""
 
 from __future__ import annotations
 
@@ -14,13 +14,15 @@ from quorate.lib.rc import OcfError
 from quorate.lib.system.deadline import Deadline
 
 CONFIRMATION_LIFETIME = 4.0
-"""Seconds for which a confirmation counts, from when its question began."""
+"""Seconds for which a confirmation is valid, counted from the start of the query."""
 CONFIRMATION_INTERVAL = 0.9
 KILL_TIMEOUT = 10.0
 
 
 class LocalMember:
-    """The member that *agent* manages. No other thread may use that agent. *on_change* is called from any thread.
+    """The local database or broker that *agent* manages, as a member of its cluster.
+
+    No other object may use the same *agent*. Any thread may call *on_change*.
 
     Attributes:
         engine: None until :meth:`refresh` has loaded it, and if the agent has none.
@@ -37,16 +39,19 @@ class LocalMember:
         self._confirm_at = NEVER
 
     def refresh(self) -> None:
-        """Load the engine, and read the name of the test queue. This can block, so the readiness check calls it."""
+        """Load the agent's engine, and read the name of the test queue.
+
+        This can block, so it is called from the thread of the readiness check.
+        """
         try:
             self.engine = self.engine or self.agent.engine()
         except OcfError:
-            # The readiness check reports the same missing library or wrong parameter.
+            # Ignore the error here, because the readiness check reports the same missing library or wrong parameter.
             return
         self._test_queue = self.engine.test_queue() if self.engine else ""
 
     def report(self, now: float) -> Member | None:
-        """Return what the peers are to know at the time *now*."""
+        """Return the member's report for the peers at the time *now*."""
         if self.engine is None:
             return None
         asked_at, confirmation = self._confirmation
@@ -77,6 +82,6 @@ class LocalMember:
         except (HealthCheckError, OcfError):
             self._confirmation = (NEVER, None)
         finally:
-            # A server that needs long for the answer gets as long without a question.
+            # After a slow answer, pause for as long as the answer took, so that the queries do not overload the server.
             self._confirm_at = asked_at + max(CONFIRMATION_INTERVAL, 2 * (time.monotonic() - asked_at))
         self._on_change()

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 LIBRARY = "libquorum.so.5"
 OK = 1
-# Track the current membership and every later change.
+# The flags for quorum_trackstart(): report the current membership and every later change.
 CS_TRACK_CURRENT = 1
 CS_TRACK_CHANGES = 2
 CS_DISPATCH_ONE = 1
@@ -27,24 +27,24 @@ class _Callbacks(ctypes.Structure):
 
 
 @dataclass(frozen=True)
-class View:
+class MembershipView:
     """A membership: the ids of the *nodes* in this partition, and whether it is *quorate*."""
 
     nodes: frozenset[int]
     quorate: bool
 
 
-def views() -> Iterator[View]:
+def views() -> Iterator[MembershipView]:
     """Yield the current membership, then block for each change.
 
     Raises OSError if Corosync is or becomes unavailable.
     """
     library = ctypes.CDLL(LIBRARY)
     handle = ctypes.c_uint64()
-    pending: list[View] = []
+    pending: list[MembershipView] = []
 
     def notify(_: int, quorate: int, ring: int, count: int, nodes: ctypes._Pointer[ctypes.c_uint32]) -> None:
-        pending.append(View(frozenset(nodes[:count]), quorate=bool(quorate)))
+        pending.append(MembershipView(frozenset(nodes[:count]), quorate=bool(quorate)))
 
     callbacks = _Callbacks(_NOTIFY(notify))
     _check(library.quorum_initialize(ctypes.byref(handle), ctypes.byref(callbacks), ctypes.byref(ctypes.c_uint32())))

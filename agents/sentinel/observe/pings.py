@@ -21,7 +21,7 @@ class PingSocket:
 
     def __init__(self, *, ipv6: bool = False) -> None:
         self._request_type = 128 if ipv6 else 8
-        # This fills both the identifier and the sequence number.
+        # These random bytes fill the identifier and the sequence number of each ICMP echo request.
         self._token = os.urandom(4)
         family, protocol = (socket.AF_INET6, socket.IPPROTO_ICMPV6) if ipv6 else (socket.AF_INET, socket.IPPROTO_ICMP)
         self.socket = socket.socket(family, socket.SOCK_RAW | socket.SOCK_NONBLOCK, protocol)
@@ -33,8 +33,8 @@ class PingSocket:
     def send(self, address: str, data: bytes = b"") -> None:
         """Send a ping with *data*, which has an even length. A failure to send shows as a missing answer."""
         header = bytes((self._request_type, 0))
-        # The sum of 16-bit words in ones' complement is the remainder of a division by 0xFFFF (RFC 1071).
-        # For IPv6, the kernel replaces it.
+        # The ICMP checksum needs the ones' complement sum of 16-bit words, which is the remainder of a division by
+        # 0xFFFF (RFC 1071). For IPv6, the kernel replaces the checksum.
         checksum = -int.from_bytes(header + self._token + data) % 0xFFFF
         packet = header + checksum.to_bytes(2) + self._token + data
         with suppress(OSError):

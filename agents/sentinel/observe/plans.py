@@ -6,15 +6,16 @@ import time
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
+from ssl import SSLSession
 from typing import TYPE_CHECKING
 
 from quorate.agents.common.engine import Engine, Peer, Request, Send
 from quorate.agents.sentinel.decide.reports import NOT_READY, Situation, Target
 from quorate.agents.sentinel.decide.rule import LATE
-from quorate.agents.sentinel.observe.listeners import Listener
+from quorate.agents.sentinel.observe.listeners import HttpListener
 from quorate.agents.sentinel.observe.probes import INTERVAL, Plan
 from quorate.lib.probes import tls
-from quorate.lib.probes.tcp import Connection, HealthCheckError
+from quorate.lib.probes.tcp import HealthCheckError, ProbeConnection
 from quorate.lib.system.addresses import with_port
 from quorate.lib.system.deadline import Deadline
 
@@ -26,21 +27,30 @@ MEMBER_INTERVALS = {Request.PLAIN: 0.5, Request.CAUSAL_READ: 0.5, Request.ALARM:
 """Seconds between two requests while all answers come in time."""
 CACHE_INTERVAL = 1.0
 HTTP_INTERVAL = 2.0
-"""Seconds. Each request costs an API about 3 ms of CPU time, which is the largest part of all probes."""
+"""Seconds between two requests to an API. Each takes about 3 ms of CPU time, more than any other probe."""
 ADDRESS_INTERVAL = 1.0
-"""Seconds between two connections to each port of a floating address. Only some of them get a request."""
+"""Seconds between two probe connections to each port of a floating address.
+
+Only some of these connections send an HTTP request.
+"""
 HTTP_ALLOWANCE = 0.8
-"""Seconds for a worker to finish other requests first, such as logins. The kernel accepts a connection at once."""
+"""Seconds of an API's response time that do not count as lateness.
+
+A worker may first have to finish earlier requests, such as logins. The time to connect gets no such allowance.
+"""
 
 _PADDING = "x" * 1500
 _CACHE_REQUEST = f"get{f' quorate-sentinel-{_PADDING[:230]}' * 6}\r\nstats\r\n".encode()
-"""Both the request and the statistics fill a packet. A key has at most 250 characters."""
+"""The probe of memcached. Its request and its reply each fill a packet, so that it notices an MTU problem.
+
+The padding is split over six keys, because a key has at most 250 characters.
+"""
 _TLS = tls.client_context()
-"""The request has no secret, so nothing is verified."""
+"""The TLS settings of the HTTP probes. A probe contains no secret, so the server's certificate is not verified."""
 
 
 class Planner:
-    """Makes the plans. *scale* is the parameter ``time_scale``."""
+    """Creates the plan of each probe. *scale* is the parameter ``time_scale``."""
 
     def __init__(self, host: Host, scale: float) -> None:
         self._host = host
@@ -56,7 +66,8 @@ class Planner:
     ) -> Iterator[tuple[Target, Plan]]:
         """Yield the plans for the members and the APIs of the peers that have these IP *addresses*.
 
-        *engines* are those of the local members. Unless this node *expects_answers*, no refusal counts as a failure.
+        *engines* are the engines of the local members. A refused connection is a failure only if *expects_answers* is
+        set.
         """
         for service, engine in engines.items():
             for request, probe in engine.own_probes().items():
@@ -64,7 +75,7 @@ class Planner:
         for node, address in addresses.items():
             report = situation.reports.get(node) or situation.silent.get(node)
             has_sentinel = report and not report.is_older_version and (node in situation.reports or report.instances)
-            # A node without a sentinel is tried on the services that this one has.
+            # A peer without a sentinel reports no services, so assume that it runs the same services as this node.
             services = report.services if report and has_sentinel else situation.reports[situation.node].services
             for service, instance in services.items():
                 is_running = bool(has_sentinel) and node in situation.reports and instance.verdict.state != NOT_READY
@@ -78,30 +89,35 @@ class Planner:
                         )
                         yield Target(node, service, request), plan
                 elif instance.scheme and instance.port:
-                    listener = Listener(service, (address, instance.port), has_tls=instance.scheme == "https")
+                    listener = HttpListener(service, (address, instance.port), has_tls=instance.scheme == "https")
                     plan = self._http_plan(listener, is_proxy=False, is_expected=is_expected, is_guess=not has_sentinel)
                     yield Target(node, service), plan
 
     def for_caches(self, addresses: Mapping[str, str], port: int) -> Iterator[tuple[Target, Plan]]:
-        """Yield the plans for the peers' caches, which no report lists. *port* is that of the local one, or 0."""
+        """Yield the probe plans for the peers' memcached servers, which the peers' reports do not list.
+
+        *port* is the port of the local memcached, or 0 if there is none.
+        """
         for node, address in addresses.items() if port else ():
             probe = partial(cache_gets, self._host, (address, port))
             yield Target(node, CACHE), Plan(key=(address, port), probe=probe, interval=CACHE_INTERVAL, is_guess=True)
 
     def for_addresses(
-        self, holders: Mapping[str, str], listeners: Collection[Listener]
+        self, holders: Mapping[str, str], listeners: Collection[HttpListener]
     ) -> Iterator[tuple[Target, Plan]]:
         """Yield the plans for those *listeners* of HAProxy whose floating address is on a peer in *holders*."""
         for listener in listeners:
             if (ip := listener.endpoint[0]) in holders:
-                # A firewall may keep the controllers away from an address, and not the clients.
+                # A firewall may block the controllers but admit the clients, so the probe counts only after a first
+                # answer.
                 plan = self._http_plan(listener, is_proxy=True, is_expected=True, is_guess=True)
                 yield Target(holders[ip], listener.service, address=ip), plan
 
-    def _http_plan(self, listener: Listener, *, is_proxy: bool, is_expected: bool, is_guess: bool) -> Plan:
+    def _http_plan(self, listener: HttpListener, *, is_proxy: bool, is_expected: bool, is_guess: bool) -> Plan:
         return Plan(
             key=listener,
-            # Where large packets are lost, an API's worker would wait for the rest of the request. A proxy need not.
+            # Pad the request to a full packet only for a proxy. If large packets are lost, a padded request to an API
+            # would keep a worker waiting for the rest of the request.
             probe=lambda _: http_requests(self._host, listener, _PADDING if is_proxy else "", scale=self._scale),
             interval=ADDRESS_INTERVAL if is_proxy else HTTP_INTERVAL,
             allowance=HTTP_ALLOWANCE * self._scale,
@@ -111,26 +127,30 @@ class Planner:
 
 
 @contextmanager
-def http_requests(host: Host, listener: Listener, padding: str, *, scale: float) -> Iterator[Send]:
+def http_requests(host: Host, listener: HttpListener, padding: str, *, scale: float) -> Iterator[Send]:
     """Yield the function that opens a new connection, and sends a request with this *padding* if that is due.
 
-    It is due after HTTP_INTERVAL, and after any request that was slow. A status from 502 to 504 is a failure.
+    A request is due after HTTP_INTERVAL, and after any slow request. A status from 502 to 504 is a failure.
     """
-    # Apache answers this without Horizon, and an API without its database.
+    # Apache answers this request without calling Horizon, and an API answers it without a database query.
     request = f"OPTIONS / HTTP/1.0\r\nHost: {with_port(*listener.endpoint)}\r\nX-Padding: {padding}\r\n\r\n"
     due_at = 0.0
+    session: SSLSession | None = None
 
     def send(deadline: Deadline) -> None:
-        nonlocal due_at
+        nonlocal due_at, session
         started = time.monotonic()
-        with Connection(host, listener.endpoint, deadline.within(LATE * scale)) as connection:
+        with ProbeConnection(host, listener.endpoint, deadline.within(LATE * scale)) as connection:
             if started < due_at:
                 return
-            # One request that a proxy has sent to a hung instance must not stand for the whole window.
+            # Give up on this request early. The proxy may have sent it to a hung instance, and that one request must
+            # not count as late for the whole window.
             connection.deadline = deadline.within(2 * HTTP_ALLOWANCE * scale)
-            stream = tls.TlsConnection(connection, _TLS) if listener.has_tls else connection
+            stream = tls.TlsConnection(connection, _TLS, session=session) if listener.has_tls else connection
             stream.send(request.encode())
             status = stream.receive(4096).partition(b" ")[2][:3]
+            if isinstance(stream, tls.TlsConnection):
+                session = stream.session
         if status in (b"502", b"503", b"504"):
             raise HealthCheckError(f"{connection.label} answered with the status {status.decode()}")
         if time.monotonic() - started < HTTP_ALLOWANCE:
@@ -142,7 +162,7 @@ def http_requests(host: Host, listener: Listener, padding: str, *, scale: float)
 @contextmanager
 def cache_gets(host: Host, endpoint: tuple[str, int], deadline: Deadline) -> Iterator[Send]:
     """Connect to memcached, and yield the function that asks it for its statistics and for keys that do not exist."""
-    with Connection(host, endpoint, deadline) as connection:
+    with ProbeConnection(host, endpoint, deadline) as connection:
 
         def get(until: Deadline) -> None:
             connection.deadline = until

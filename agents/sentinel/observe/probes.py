@@ -1,4 +1,4 @@
-"""Send requests again and again, each kind in a thread of its own, and tell at any moment how late each one is."""
+"""Repeat each probe in its own thread, and report at any moment how late its current request is."""
 
 from __future__ import annotations
 
@@ -13,30 +13,31 @@ from dataclasses import dataclass, field
 from quorate.agents.common.engine import Probe
 from quorate.agents.sentinel.decide.reports import Target
 from quorate.agents.sentinel.decide.rule import LATE, WINDOW
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf import Log
 from quorate.lib.probes.mysql import LoginRefused
 from quorate.lib.probes.tcp import HealthCheckError, NotConnectedError
 from quorate.lib.rc import OcfError
 from quorate.lib.system.deadline import Deadline
 
 INTERVAL = 0.25
-"""Seconds between two requests, and between those to any target that is late."""
+"""The default number of seconds between two requests. A late target is always probed at this interval."""
 TIMEOUT = 8.0
 """Seconds after which a connection is replaced. A request counts as late long before."""
 RETRY_INTERVAL = 1.0
-"""Seconds between two attempts while a service refuses the request, because it may log each."""
+"""Seconds between two attempts while a service refuses the request, because the service may log each attempt."""
 UNPROVEN_INTERVAL = 5.0
 
 
 @dataclass(frozen=True, kw_only=True)
 class Plan:
-    """How to measure one target. Its thread is replaced when a field changes that is compared.
+    """How to measure one target. The target gets a new thread when its plan no longer compares equal.
 
     Attributes:
-        key: All that the *probe* depends on.
+        key: All values that the *probe* depends on.
         allowance: Seconds of a request that do not count, because the server has work to do for it.
         is_expected: The service is known to run, so its refusal is a failure. Otherwise a refusal is no measurement.
-        is_guess: The target may not be meant to answer this node, so it counts only once it has.
+        is_guess: The target may not be meant to answer this node, so its failures count only after it has answered
+            once.
     """
 
     key: Hashable
@@ -48,7 +49,10 @@ class Plan:
 
 
 class Prober:
-    """The thread that follows one *plan*. *proven* has the keys of the plans that have ever been answered."""
+    """The thread that probes one target according to *plan*.
+
+    *proven* has the keys of the plans whose target has answered at least once.
+    """
 
     def __init__(self, plan: Plan, name: str, log: Log, proven: set[Hashable]) -> None:
         self.plan = plan
@@ -65,7 +69,7 @@ class Prober:
     def delay(self, now: float, counts_from: float) -> float | None:
         """Return how long the last request took or the current one has waited, or None if that is unknown.
 
-        A failure is infinitely late. The time before *counts_from* is left out.
+        The delay of a failed request is infinity. Waiting time before the monotonic time *counts_from* is not counted.
         """
         sent_at, last = self._sent_at, self._last
         if self._is_unproven() or (self._is_refused and not self.plan.is_expected):
@@ -94,7 +98,7 @@ class Prober:
         return self.plan.is_guess and self.plan.key not in self._proven
 
     def _run(self) -> None:
-        # Requests that cost the server CPU time are spread out. The others share a wake-up.
+        # Spread out the requests that cost the server CPU time. Cheap requests start together, which saves wake-ups.
         self._pause(random.uniform(0, self.plan.interval - INTERVAL))
         last_error = ""
         while not self._is_closed:
@@ -127,7 +131,7 @@ class Prober:
                 now = time.monotonic()
                 self._last, self._sent_at, self._is_refused = (sent_at, now), None, False
                 self._proven.add(self.plan.key)
-                # A link that loses packets lets most requests through, so it takes many of them to show that.
+                # Most requests still succeed on a lossy link, so keep probing quickly for a while after a late request.
                 is_on_time = now - sent_at < LATE + self.plan.allowance and now - self._silent_at > WINDOW
                 self._pause(INTERVAL - now % INTERVAL + (self.plan.interval - INTERVAL if is_on_time else 0))
 

@@ -11,12 +11,11 @@ from typing import TYPE_CHECKING, Protocol
 from quorate.agents.common.clustered import Clustered
 from quorate.agents.openstack.http_service import HttpService
 from quorate.agents.sentinel.decide.readiness import Tracker
-from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, Member, Report, Verdict
+from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, InstanceReport, Member, ReadinessVerdict
 from quorate.agents.sentinel.decide.rule import LATE
-from quorate.lib.ocf import readiness
-from quorate.lib.ocf.agent import Agent, Context
+from quorate.lib.ocf import Log, readiness
+from quorate.lib.ocf.agent import ActionContext, Agent
 from quorate.lib.ocf.daemon import Daemon
-from quorate.lib.ocf.log import Log
 from quorate.lib.ocf.watch_records import WatchRecord
 from quorate.lib.probes.mysql import LoginRefused
 from quorate.lib.probes.tcp import HealthCheckError
@@ -28,41 +27,41 @@ if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
 MIN_PAUSE = 0.2
-"""The fewest seconds between two checks."""
+"""The minimum number of seconds between two readiness checks."""
 RETURN_INTERVAL = 1.0
-"""The most seconds between two checks while an instance is returning to service."""
+"""The maximum number of seconds between two readiness checks while a withdrawn instance is recovering."""
 MAX_OVERRUN = 5.0
-"""Seconds after which an overdue check makes the readiness unknown."""
+"""If a readiness check is overdue by this many seconds, the instance's readiness becomes unknown."""
 
 
 def create_agent(host: Host, log: Log, agent_class: type[Agent], record: WatchRecord) -> Agent:
     """Return a new agent for the instance in *record*. An agent has one deadline, so each thread needs its own."""
-    context = Context(host, log, instance=record.instance, action=readiness.ACTION, timeout=20, recurring=True)
+    context = ActionContext(host, log, instance=record.instance, action=readiness.ACTION, timeout=20, recurring=True)
     return agent_class.create(context, record.parameters)
 
 
-def assess(agent: Daemon) -> Verdict:
+def assess(agent: Daemon) -> ReadinessVerdict:
     """Run the readiness check of *agent* within its ``readiness_timeout``. An error in the check makes it unknown."""
     try:
         agent.deadline = Deadline(agent.host.clock, readiness.check_timeout(agent.params))
         agent.check_readiness(agent.deadline)
     except (readiness.Unverified, LoginRefused) as error:
-        return Verdict(UNKNOWN, redact(error.reason if isinstance(error, OcfError) else error.detail))
+        return ReadinessVerdict(UNKNOWN, redact(error.reason if isinstance(error, OcfError) else error.detail))
     except HealthCheckError as error:
-        return Verdict(NOT_READY, redact(error.detail))
+        return ReadinessVerdict(NOT_READY, redact(error.detail))
     except OcfError as error:
-        return Verdict(NOT_READY, redact(error.reason), is_broken=isinstance(error, readiness.LocalFault))
+        return ReadinessVerdict(NOT_READY, redact(error.reason), is_broken=isinstance(error, readiness.LocalFault))
     except Exception as error:
-        return Verdict(UNKNOWN, redact(f"The check failed: {type(error).__name__}: {error}"))
-    return Verdict(READY)
+        return ReadinessVerdict(UNKNOWN, redact(f"The check failed: {type(error).__name__}: {error}"))
+    return ReadinessVerdict(READY)
 
 
 class ClusterView(Protocol):
-    """What a check needs to know about the cluster. The argument is a resource id."""
+    """What a readiness check needs to know about the cluster. Each method takes a resource id."""
 
     def unmanaged_reason(self, name: str) -> str: ...
 
-    def comparable_peers(self, name: str) -> list[Report]: ...
+    def comparable_peers(self, name: str) -> list[InstanceReport]: ...
 
 
 class CheckedInstance:
@@ -70,7 +69,7 @@ class CheckedInstance:
 
     Attributes:
         wake: Set it to get the next check at once.
-        port, scheme, writer: See :class:`Report`.
+        port, scheme, writer: See :class:`InstanceReport`.
         stop_reason: Why the sentinel has killed the instance, or "".
     """
 
@@ -91,7 +90,10 @@ class CheckedInstance:
         self._last_duration = 0.0
 
     def start(self, after_check: Callable[[CheckedInstance, bool], None]) -> None:
-        """Begin the checks. Their thread passes this object, and whether its state has changed, to *after_check*."""
+        """Start the thread of the readiness checks.
+
+        After each check, the thread calls *after_check* with this object and with whether its state has changed.
+        """
         threading.Thread(target=self._run, args=(after_check,), name=f"{self.name} ready", daemon=True).start()
 
     def close(self) -> None:
@@ -100,7 +102,10 @@ class CheckedInstance:
         self.wake.set()
 
     def delay(self, now: float) -> float | None:
-        """Return how long the last check took or the running one has, or None if that says nothing about clients."""
+        """Return the seconds that the last or the running readiness check has taken, or infinity if it has failed.
+
+        Return None if the readiness is unknown, or if the sentinel has killed the instance.
+        """
         started = self._running_since
         if self.stop_reason or self.tracker.verdict.state == UNKNOWN:
             return None
@@ -108,14 +113,14 @@ class CheckedInstance:
             return math.inf
         return max(self._last_duration, 0.0 if started is None else now - started)
 
-    def report(self, now: float, member: Member | None = None) -> Report:
+    def report(self, now: float, member: Member | None = None) -> InstanceReport:
         """Return the report on the instance that is sent to the peers."""
         if self.stop_reason:
-            return Report(self.agent.name, Verdict(NOT_READY, self.stop_reason), withdrawn=True)
+            return InstanceReport(self.agent.name, ReadinessVerdict(NOT_READY, self.stop_reason), withdrawn=True)
         is_overdue = now > self._valid_until
-        return Report(
+        return InstanceReport(
             self.agent.name,
-            Verdict(UNKNOWN, "The readiness check has not returned") if is_overdue else self.tracker.verdict,
+            ReadinessVerdict(UNKNOWN, "The readiness check has not returned") if is_overdue else self.tracker.verdict,
             withdrawn=self.tracker.withdrawn,
             ready_at=self.tracker.ready_at,
             port=self.port if self.agent.ignores_empty_connections else 0,
@@ -135,7 +140,8 @@ class CheckedInstance:
                 if not self._is_closed:
                     after_check(self, has_changed)
             except Exception as error:
-                # Only HAProxy's thread restores the weights while the sentinel runs, so no error may end a thread.
+                # Catch every error, so that this thread keeps running. For HAProxy, no other thread restores the
+                # servers' weights.
                 text = redact(f"{type(error).__name__}: {error}")
                 if text != last_error:
                     self.agent.log.error(f"{self.name}: the checks continue after an unexpected error: {text}")
@@ -148,7 +154,7 @@ class CheckedInstance:
         if self.tracker.withdrawn and self.tracker.verdict.state == READY:
             interval = min(interval, RETURN_INTERVAL)
         if self.tracker.verdict.state == READY and self._last_duration >= LATE and isinstance(self.agent, Clustered):
-            # One slow check must not stand for a whole second.
+            # Check again at once, so that one slow check does not count as late for a whole second.
             interval = 0.0
         was_woken = self.wake.wait(max(MIN_PAUSE, started + interval - self._clock.monotonic()))
         if was_woken:
@@ -161,15 +167,16 @@ class CheckedInstance:
         peers = self._comparable_peers()
         started = self._clock.monotonic()
         if unmanaged:
-            verdict = Verdict(UNKNOWN, f"Not checked: {unmanaged}")
-            # Nothing measures them now, and an old value could keep an alert firing or hide one.
+            verdict = ReadinessVerdict(UNKNOWN, f"Not checked: {unmanaged}")
+            # The failed check has not renewed the gauges. An old value could keep an alert firing, or hide an alert.
             agent.gauges.clear()
         else:
             verdict = self._assess(started)
         ended = self._clock.monotonic()
         if self._is_closed:
             return False
-        # The DNS aliases need the port of every service. Galera runs a command for it, so it is asked only once.
+        # Find the service's port, which the DNS aliases need. Galera's agent runs a command to find the port, so that
+        # agent is asked only once.
         if agent.ignores_empty_connections or not self.port:
             agent.deadline = Deadline(self._clock, readiness.check_timeout(agent.params))
             with suppress(OcfError, OSError):
@@ -177,7 +184,7 @@ class CheckedInstance:
                 if isinstance(agent, HttpService) and agent.ignores_empty_connections:
                     self.scheme = "https" if agent.health.endpoint().tls else "http"
         if peers and not self._comparable_peers():
-            # A shared cause has shown itself during the check.
+            # A failure that all nodes share began during the check, so do not compare this instance with its peers.
             peers = []
         before = self.report(started)
         self.tracker.record(verdict, started=started, ended=ended, peers=peers)
@@ -187,18 +194,18 @@ class CheckedInstance:
         self._log_change(before)
         return True
 
-    def _comparable_peers(self) -> list[Report]:
-        # Only a second failure in a row is compared with them.
+    def _comparable_peers(self) -> list[InstanceReport]:
+        # Compare with the peers only from the second failure in a row.
         return self._cluster_view.comparable_peers(self.name) if self.tracker.verdict.state == NOT_READY else []
 
-    def _assess(self, started: float) -> Verdict:
+    def _assess(self, started: float) -> ReadinessVerdict:
         self._running_since = started
         verdict = assess(self.agent)
         self._last_duration = self._clock.monotonic() - started
         self._running_since = None
         return verdict
 
-    def _log_change(self, before: Report) -> None:
+    def _log_change(self, before: InstanceReport) -> None:
         log = self.agent.log
         verdict = self.tracker.verdict
         if self.stop_reason:

@@ -1,6 +1,6 @@
 """Find the replication links on which the kernel has to send segments again.
 
-Lost packets delay the commits of all members alike, so no time shows whose link loses them.
+Lost packets delay the commits of all members alike, so timing cannot show which node's link loses them.
 """
 
 from __future__ import annotations
@@ -18,11 +18,14 @@ from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.lib.system.addresses import split_port
 
 PERIOD = 1.2
-"""Seconds for which a segment counts."""
+"""Seconds over which the segments are counted."""
 LOSSY = 0.1
-"""The share of repeated segments from which a link is late."""
+"""The fraction of retransmitted segments from which a link counts as late."""
 MIN_REPEATED = 3
-"""Fewer repeated segments within PERIOD are normal, because TCP also repeats one whose receiver was only busy."""
+"""Fewer retransmissions than this within PERIOD are normal.
+
+TCP also retransmits a segment whose receiver was only busy.
+"""
 COMMAND_TIMEOUT = 2.0
 
 
@@ -49,9 +52,10 @@ def parse_sockets(listing: str) -> dict[tuple[str, str], SocketCounters]:
 
 
 def repeated_segments() -> int:
-    """Return how many segments this network namespace has sent again, except needlessly. Raises OSError.
+    """Return how many TCP segments this network namespace has retransmitted because they were lost. Raises OSError.
 
-    A receiver that was only busy reports the second copy with a D-SACK (RFC 2883).
+    Needless retransmissions are subtracted: a receiver that was only busy reports the second copy with a D-SACK (RFC
+    2883).
     """
     return _counter("snmp", "Tcp:", "RetransSegs") - _counter("netstat", "TcpExt:", "TCPDSACKRecv")
 
@@ -76,7 +80,10 @@ class Retransmissions:
         self._readings: deque[tuple[float, dict[tuple[str, str], SocketCounters]]] = deque()
 
     def needs_measuring(self, now: float) -> bool:
-        """Return whether any link can be late. That is far cheaper than listing the sockets. Raises OSError."""
+        """Return whether the host has retransmitted enough segments for any link to be lossy. Raises OSError.
+
+        This test is far cheaper than :meth:`measure`, which lists the sockets.
+        """
         self._totals.append((now, repeated_segments()))
         while now - self._totals[0][0] > PERIOD:
             self._totals.popleft()

@@ -15,17 +15,17 @@ from quorate.agents.sentinel.decide.rule import LATE, Window
 from quorate.agents.sentinel.observe.probes import INTERVAL, Probes
 from quorate.agents.sentinel.observe.retransmissions import Retransmissions
 from quorate.agents.sentinel.pacemaker import Cluster
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf import Log
 
 RECORDED_SAMPLES = 480
-"""Those of two minutes."""
+"""The number of samples in a recording, which covers two minutes."""
 
 
 class Sampler:
-    """For use by one thread, except for :meth:`recording`. *scale* is the parameter ``time_scale``.
+    """Takes the samples. Only :meth:`recording` is thread-safe. *scale* is the parameter ``time_scale``.
 
     Attributes:
-        probes: The caller tells it what to measure.
+        probes: The probes, to which the caller passes the plans.
     """
 
     def __init__(self, cluster: Cluster, log: Log, scale: float) -> None:
@@ -44,14 +44,15 @@ class Sampler:
         """Take one sample, and return the lateness of all targets.
 
         Args:
-            engines: Those of the local members, by service.
+            engines: The engines of the local members, by service.
             addresses: The IP address of each peer.
             further: The delays that no probe measures.
         """
         elapsed = now - self._sampled_at
         self._sampled_at = now
         if elapsed > INTERVAL + LATE * self._scale:
-            # This sentinel has stalled, so its requests would seem to be late too.
+            # This sentinel itself has stalled. Ignore the time until now, in which its requests would wrongly seem
+            # late.
             self._counts_from = now
             elapsed = 0.0
         if self._retransmissions.needs_measuring(now):

@@ -9,7 +9,7 @@ from quorate.admin.node.doctor.model import Finding, Severity
 from quorate.admin.node.doctor.node import Node, Request
 from quorate.admin.node.doctor.resources import Resource
 from quorate.agents import registry
-from quorate.agents.openstack.keystone import Keystone
+from quorate.agents.openstack.keystone import KeystoneApi
 from quorate.lib.ocf.dispatch import call
 from quorate.lib.rc import ERR_ARGS, ERR_PERM, SUCCESS
 from tests.support.calling import RecordingLog, run_action
@@ -23,21 +23,21 @@ def doctor(machine: Machine) -> list[Finding]:
 
 
 def test_keystone_starts_with_a_world_readable_configuration(capsys: pytest.CaptureFixture[str]) -> None:
-    machine = Machine(Keystone)
+    machine = Machine(KeystoneApi)
     assert doctor(machine) == []
     machine.host.files.put(machine.config, "[token]\nprovider = jws\n", 0o644)
     fix = f"chmod o-r {machine.config}"
     log = RecordingLog()
-    assert run_action(Keystone, machine.host, "start", {}, log=log) == (SUCCESS, "")
+    assert run_action(KeystoneApi, machine.host, "start", {}, log=log) == (SUCCESS, "")
     assert any(line.startswith("WARNING") and fix in line for line in log.lines)
     assert machine.act("monitor", depth=10) == (SUCCESS, "")
-    assert call(Keystone, "validate-all", {}, machine.host) == (SUCCESS, "")
+    assert call(KeystoneApi, "validate-all", {}, machine.host) == (SUCCESS, "")
     assert fix in capsys.readouterr().err
     assert [(finding.severity, finding.fix) for finding in doctor(machine)] == [(Severity.WARNING, fix)]
 
 
 def test_the_doctor_foresees_that_a_running_service_would_not_start_again() -> None:
-    machine = Machine(Keystone)
+    machine = Machine(KeystoneApi)
     assert machine.act("start") == (SUCCESS, "")
     machine.host.files.modes[machine.config] = 0o666
     (finding,) = doctor(machine)
@@ -48,7 +48,7 @@ def test_the_doctor_foresees_that_a_running_service_would_not_start_again() -> N
 
 
 def test_a_site_in_an_apache_that_does_not_run_prevents_no_start() -> None:
-    machine = Machine(Keystone)
+    machine = Machine(KeystoneApi)
     machine.host.files.put("/etc/apache2/apache2.conf", "Listen 5000\nWSGIScriptAlias / /usr/bin/keystone-wsgi-public")
     assert machine.act("validate-all")[0] == ERR_ARGS
     assert machine.act("start") == (SUCCESS, "")

@@ -9,7 +9,8 @@ import pytest
 
 from quorate.agents.common.state import StateStore
 from quorate.agents.declared_state import declarations
-from quorate.lib.ocf.agent import Context
+from quorate.lib.ocf.agent import ActionContext
+from quorate.lib.ocf.declare import NodeAttribute
 from quorate.lib.system.overload import record_timeout
 from tests.support.calling import RecordingLog
 from tests.support.fake_host import FakeHost
@@ -41,9 +42,9 @@ def test_an_undeclared_file_fails_the_test() -> None:
         record_timeout(FakeHost(), "/run/undeclared")
 
 
-def test_an_undeclared_attribute_fails_the_test() -> None:
-    store = StateStore(Context(FakeHost(), RecordingLog(), instance="db", action="start", timeout=20))
-    store.publish("run")
-    store._attribute = "quorate-db-undeclared"
+def test_an_undeclared_attribute_fails_the_test(monkeypatch: pytest.MonkeyPatch) -> None:
+    context = ActionContext(FakeHost(), RecordingLog(), instance="db", action="start", timeout=20)
+    StateStore(context).publish("run")
+    monkeypatch.setattr(NodeAttribute, "name", lambda _, instance: f"quorate-{instance}-undeclared")
     with pytest.raises(pytest.fail.Exception, match="state writes quorate-db-undeclared"):
-        store.publish("run")
+        StateStore(context).publish("run")

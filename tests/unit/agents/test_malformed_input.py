@@ -8,9 +8,9 @@ import syslog
 import pytest
 
 from quorate.agents.registry import CLASSES, SERVICE_CLASSES, load
+from quorate.lib.ocf import Log
 from quorate.lib.ocf.declare import RUN_DIR
 from quorate.lib.ocf.dispatch import call
-from quorate.lib.ocf.log import Log
 from quorate.lib.rc import NOT_RUNNING, SUCCESS
 from quorate.lib.system.host import RealHost
 from tests.support.agent_matrices import slow_if_alike

@@ -1,6 +1,6 @@
 %% Return two facts about this broker. "behind": it has a mirror of a queue that has no synchronised mirror, so that only
 %% the leader has all messages. "waiting": one of its publishers has waited for a confirm for 200 ms.
-%% It reads only the local copy of the table of queues, because a queue or a peer may hang.
+%% This function reads only the local copy of the table of queues, because a queue or a peer may hang.
 -module(confirm).
 -export([run/1]).
 
@@ -20,7 +20,7 @@ run(ProbePrefix) ->
     [Channel || Channel <- Channels,
       [{_, Count}] <- [catch rabbit_channel:info(Channel, [messages_unconfirmed])], Count > 0]
   end,
-  %% A channel can hang too, so another process asks them.
+  %% A channel can hang too, so a separate process queries the channels.
   {Asker, Monitor} = spawn_monitor(fun() ->
     Publishing = Unconfirmed(rabbit_channel:list_local()),
     [timer:sleep(200) || Publishing =/= []],

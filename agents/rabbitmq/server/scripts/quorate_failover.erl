@@ -1,4 +1,4 @@
-%% Let the clients of a dead broker get their classic queues back. It is loaded only on RabbitMQ 3.
+%% Let the clients of a dead broker get their classic queues back. This module is loaded only on RabbitMQ 3.
 %%
 %% When a broker dies, the others promote the mirrors of its queues, and each of them deletes its unmirrored, transient
 %% queues by name. Its clients reconnect meanwhile, and declare those queues again. That goes wrong in two ways.
@@ -77,7 +77,7 @@ await_change(Name, Pid, Tries) ->
   case leader(Name) of
     [Pid] when Tries =:= 0 -> timeout;
     [Pid] -> has_client(250) andalso await_change(Name, Pid, Tries - 1);
-    % A node monitor answers when it has deleted all that it will.
+    % The node monitor of a broker answers only after it has finished deleting queues.
     [] -> gen_server:multi_call([node() | nodes()], rabbit_node_monitor, partitions, 10000);
     _ -> ok
   end.
@@ -96,7 +96,7 @@ watch(Mnesia) ->
 
 end_if_orphaned(Queue) ->
   {Name, Pid} = {amqqueue:get_name(Queue), amqqueue:get_pid(Queue)},
-  % Mnesia reports a deletion just before it applies it.
+  % Mnesia reports a deletion just before it applies the deletion.
   timer:sleep(500),
   % A queue that is deleted in the ordinary way removes its record while it exits, so it never answers.
   {ok, Messages, Consumers} = gen_server2:call(Pid, stat, infinity),

@@ -1,5 +1,5 @@
-%% Return the brokers that have an alarm, except one for a resource of which this broker is short too.
-%% It asks no other broker, because each has a copy of the list.
+%% Return the brokers that have an alarm. An alarm is left out if the local broker lacks the same resource too.
+%% No other broker is asked, because each broker has a copy of the list of alarms.
 -module(read_alarms).
 -export([run/0]).
 

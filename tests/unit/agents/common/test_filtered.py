@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from quorate.agents.common.packet_filter.record import FILTER_RECORD, TABLE
+from quorate.agents.common.filter_record import FILTER_RECORD, TABLE
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_INSTALLED, NOT_RUNNING, SUCCESS
 from quorate.lib.system.host import Result
 from quorate.lib.system.systemd import RUNTIME_UNIT_DIR

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.agents.common.mounts import DATA_MOUNT, FSTAB, MOUNTED, UNIT_DIRECTORY, require_mounted
+from quorate.agents.common.mounts import DATA_MOUNT, FSTAB, MOUNTED, UNIT_DIRECTORY, missing_mounts, require_outside
 from quorate.agents.ndb.data import NdbData
 from quorate.lib.rc import ERR_ARGS, SUCCESS, OcfError, Rc
 from tests.support.fake_host import FakeCluster, FakeHost
@@ -112,7 +112,7 @@ def test_only_a_mount_point_above_the_data_counts(file: str, text: str, is_missi
     files = FakeHost().files
     files.put(MOUNTED, ROOT)
     files.put(file, text)
-    check = partial(require_mounted, files, "db", lambda: "/srv/my disk/db")
+    check = partial(require_outside, "/srv/my disk/db", missing_mounts(files))
     if is_missing:
         with pytest.raises(OcfError, match=f"correct {file}$"):
             check()
@@ -128,7 +128,8 @@ from quorate.lib.system.files import RealFiles
 
 def check():
     try:
-        mounts.require_mounted(RealFiles(), "db", lambda: data)
+        mounts.require_recorded_mount(RealFiles(), "db")
+        mounts.require_outside(data, mounts.missing_mounts(RealFiles()))
         print("accepted")
     except OcfError:
         print("refused")

@@ -15,11 +15,11 @@ from pathlib import Path
 import pytest
 
 from quorate.agents import registry
+from quorate.agents.common.filter_record import TABLE
 from quorate.agents.common.filtered import Filtered
 from quorate.agents.common.packet_filter import table
-from quorate.agents.common.packet_filter.record import TABLE
 from quorate.lib.ocf import declare
-from quorate.lib.ocf.agent import Context
+from quorate.lib.ocf.agent import ActionContext
 from quorate.lib.system import systemd
 from quorate.lib.system.addresses import bracketed, family
 from quorate.lib.system.host import RealHost
@@ -59,11 +59,11 @@ class Site:
             "packet_filter_sources": self.n2 if name == "memcached" else "",
         }
         self.log = RecordingLog()
-        context = Context(self.host, self.log, instance=name, action="reload-agent", timeout=60, node="n1")
+        context = ActionContext(self.host, self.log, instance=name, action="reload-agent", timeout=60, node="n1")
         agent = registry.load(name).create(context, given | changes)
         assert isinstance(agent, Filtered)
         with self.network.on("n1"):
-            agent._update_filter(agent.deadline)
+            agent.load_filter_for_start()
             assert not agent.is_filter_outdated()
         return agent
 
@@ -127,7 +127,7 @@ def test_only_the_peers_connect_even_after_a_flush(site: Site) -> None:
     assert site.reached("n3", "root", site.n1) == PORTS
     site.load_all()
     site.network.sh("n1", "nft flush ruleset")
-    assert site.tables() == [TABLE]
+    assert site.tables() == [TABLE.strip()]
     assert site.reached("n3", "root", site.n1, (*PORTS, 3306)) == (3306,)
     assert site.reached("n2", "root", site.n1) == PORTS
 
@@ -229,9 +229,23 @@ def test_each_resource_admits_its_own_hosts(site: Site) -> None:
 def test_the_last_resource_takes_the_table_with_it(site: Site) -> None:
     site.network.sh("n1", "nft add table inet quorate-galera; nft add table inet host")
     site.reload("galera")
-    assert site.tables() == ["host", TABLE]
+    assert site.tables() == ["host", TABLE.strip()]
     site.reload("galera", packet_filter="false")
     assert site.tables() == ["host"]
+
+
+def test_a_saved_ruleset_loads_and_does_not_bring_back_old_rules(site: Site) -> None:
+    saved = site.directory / "nftables.conf"
+    site.listen("n1", SERVICE, 4567)
+    site.reload("galera")
+    site.network.sh("n1", f"nft add table inet host; (echo flush ruleset; nft list ruleset) > {saved}")
+    assert "4567" in saved.read_text()
+    site.network.sh("n1", f"nft delete table inet host; nft --file {saved}")
+    assert site.tables() == [TABLE.strip(), "host"]
+    assert site.reached("n3", "root", site.n1, (4567,)) == ()
+    site.reload("galera", packet_filter_sources=site.n3)
+    site.network.sh("n1", f"nft --file {saved}")
+    assert site.reached("n3", "root", site.n1, (4567,)) == (4567,)
 
 
 def test_a_killed_holder_is_noticed_and_replaced(site: Site) -> None:
@@ -241,7 +255,7 @@ def test_a_killed_holder_is_noticed_and_replaced(site: Site) -> None:
     with site.network.on("n1"):
         assert agent.is_filter_outdated()
     site.reload("galera")
-    assert site.tables() == [TABLE]
+    assert site.tables() == [TABLE.strip()]
 
 
 def test_simultaneous_changes_never_open_a_port(site: Site) -> None:

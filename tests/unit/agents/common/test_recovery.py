@@ -8,9 +8,9 @@ import pytest
 
 from quorate.admin.node import recover as recover_command
 from quorate.agents.common import timeline
-from quorate.agents.common.recovery import Approval, Condition, DataState, Report
+from quorate.agents.common.recovery import Approval, Condition, DataState, RecoveryReport
 from quorate.agents.common.timeline import Fork, Survey, Timeline
-from quorate.agents.galera.state import NO_UUID, WAIT, NodeState
+from quorate.agents.galera.state import NO_UUID, WAIT, GaleraState
 from quorate.lib.rc import ERR_GENERIC, SUCCESS
 from quorate.lib.system.host import Result
 from tests.support.damage import DAMAGES
@@ -29,7 +29,7 @@ def cluster() -> FakeCluster:
 
 
 def peer_runs(node: GaleraNode, on: Timeline) -> None:
-    node.host.cluster.write("n2", "quorate-galera-data", Report(NODES, on).encode())
+    node.host.cluster.write("n2", "quorate-galera-data", RecoveryReport(NODES, on).encode())
     node.host.cluster.write("n2", "quorate-galera", f"run:{U}")
     node.host.serve(("10.0.0.2", 4567))
 
@@ -88,7 +88,7 @@ def test_the_last_node_to_leave_bootstraps_only_if_no_peer_knows_a_later_fork(cl
     node = GaleraNode(cluster)
     node.grastate(50, 1)
     assert node.act("start")[1].endswith(HINT), "no peer has reported"
-    cluster.write("n2", "quorate-galera-data", Report(NODES, WITHOUT_N1).encode())
+    cluster.write("n2", "quorate-galera-data", RecoveryReport(NODES, WITHOUT_N1).encode())
     assert node.act("start")[1].endswith(HINT)
     others_probed(cluster)
     assert node.act("start") == (SUCCESS, "")
@@ -104,7 +104,7 @@ def test_a_forced_bootstrap_waits_until_the_peers_have_stored_the_fork(waiting: 
     approve(waiting.host.cluster, 42)
     assert waiting.act("start")[0] == ERR_GENERIC
     assert waiting.host.spawned == []
-    waiting.host.cluster.write("n2", "quorate-galera-data", Report(NODES, WITHOUT_N3).encode())
+    waiting.host.cluster.write("n2", "quorate-galera-data", RecoveryReport(NODES, WITHOUT_N3).encode())
     assert waiting.act("start") == (SUCCESS, "")
 
 
@@ -184,7 +184,7 @@ def test_a_former_member_without_grastate_may_have_newer_data(cluster: FakeClust
     former.host.files.put(f"/var/lib/mysql.{note}", "[]" if note == "timeline" else U)
     former.host.commands["/usr/sbin/mariadbd"] = Result(0, "", f"Recovered position: {innodb}")
     former.act("start")
-    cluster.write("n2", "quorate-galera", NodeState(WAIT, U, 41).encode())
+    cluster.write("n2", "quorate-galera", GaleraState(WAIT, U, 41).encode())
     node = GaleraNode(cluster)
     node.grastate(42, 0)
     assert node.act("start")[1].endswith(f"n3 may have newer data. {HINT}")
@@ -202,7 +202,7 @@ def test_a_returning_volume_keeps_its_own_timeline(cluster: FakeCluster) -> None
 def test_the_warning_covers_everything_that_a_diverged_node_has_alone(cluster: FakeCluster) -> None:
     for name, own, position in (("n1", WITHOUT_N3, 90), ("n3", (), 50)):
         cluster.write(
-            name, "quorate-galera-data", Report(NODES, own, DataState(Condition.USABLE, U, position)).encode()
+            name, "quorate-galera-data", RecoveryReport(NODES, own, DataState(Condition.USABLE, U, position)).encode()
         )
     warning = recover_command.Situation(GaleraNode(cluster).host, "galera").plan_start().warning
     assert "after position 42" in warning

@@ -6,15 +6,15 @@ from dataclasses import replace
 
 import pytest
 
-from quorate.agents.common.sql_blockers import APPLIER, Lock, RowWait, Session, find_blocker
+from quorate.agents.common.sql_blockers import APPLIER, Lock, RowWait, SqlSession, find_blocker
 
 TABLE_WAIT = "Waiting for table metadata lock"
-IDLE = Session(id=1, user="backup", seconds=41)
-INSERT = Session(
+IDLE = SqlSession(id=1, user="backup", seconds=41)
+INSERT = SqlSession(
     id=2, user="nova", seconds=5, state=TABLE_WAIT, statement="INSERT INTO flavors VALUES ('sesame')", database="api"
 )
-COMMIT = Session(id=2, user="nova", seconds=5, state="Waiting for certification", statement="COMMIT")
-ALTER = Session(
+COMMIT = SqlSession(id=2, user="nova", seconds=5, state="Waiting for certification", statement="COMMIT")
+ALTER = SqlSession(
     id=3,
     user="root",
     seconds=9,
@@ -25,7 +25,7 @@ ALTER = Session(
 READ_LOCK = Lock(1, "SHARED_READ_ONLY", "api", "flavors")
 
 
-def named(sessions: list[Session], locks: list[Lock], *row_waits: RowWait) -> str:
+def named(sessions: list[SqlSession], locks: list[Lock], *row_waits: RowWait) -> str:
     blocker = find_blocker(sessions, sessions, locks, row_waits)
     return blocker.describe("n1") if blocker else ""
 
@@ -34,13 +34,13 @@ def named(sessions: list[Session], locks: list[Lock], *row_waits: RowWait) -> st
     ("waiter", "lock", "action"),
     [
         (INSERT, READ_LOCK, "LOCK TABLES READ on api.flavors"),
-        (Session(id=2, user=APPLIER, seconds=5, state=TABLE_WAIT), READ_LOCK, "LOCK TABLES READ on api.flavors"),
+        (SqlSession(id=2, user=APPLIER, seconds=5, state=TABLE_WAIT), READ_LOCK, "LOCK TABLES READ on api.flavors"),
         (COMMIT, Lock(1, "BACKUP_FTWRL2"), "FLUSH TABLES WITH READ LOCK"),
         (COMMIT, Lock(1, "BACKUP_WAIT_COMMIT"), "BACKUP STAGE"),
         (replace(ALTER, state=TABLE_WAIT), replace(READ_LOCK, mode="SHARED_READ"), "metadata lock on api.flavors"),
     ],
 )
-def test_idle_holder_is_named(waiter: Session, lock: Lock, action: str) -> None:
+def test_idle_holder_is_named(waiter: SqlSession, lock: Lock, action: str) -> None:
     assert named([waiter, IDLE], [lock]) == f"session 1 on n1 (user backup, {action}, idle for 41 s)"
 
 
@@ -58,13 +58,13 @@ def test_schema_change_is_named_without_its_text() -> None:
 
 
 def test_head_of_a_queue_for_rows_is_named() -> None:
-    sessions = [IDLE, Session(id=2, user="a", seconds=50), Session(id=3, user="b", seconds=60)]
+    sessions = [IDLE, SqlSession(id=2, user="a", seconds=50), SqlSession(id=3, user="b", seconds=60)]
     assert named(sessions, [], RowWait(3, 2, "a.b"), RowWait(2, 1, "a.c")).startswith("session 1 ")
 
 
 def test_names_from_the_server_are_printable_and_short() -> None:
     text = named(
-        [Session(id=1, user="\x1b[2J\n" * 99, seconds=1, state="", statement="sesame")],
+        [SqlSession(id=1, user="\x1b[2J\n" * 99, seconds=1, state="", statement="sesame")],
         [],
         RowWait(2, 1, "\u202e" * 999),
     )

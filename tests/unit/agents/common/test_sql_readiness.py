@@ -8,7 +8,7 @@ import pytest
 
 from quorate.agents.galera.agent import Galera
 from quorate.agents.ndb.sql import NdbSql
-from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, Verdict
+from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, ReadinessVerdict
 from quorate.agents.sentinel.observe.readiness_checks import assess
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.params import Params
@@ -196,9 +196,9 @@ def test_galera_blames_its_disk_only_after_a_timeout(galera: Database, disk_prob
     disk_problems.append(DiskProblem("hung"))
     assert assess(galera.agent).state == READY
     galera.write = None
-    assert assess(galera.agent) == Verdict(NOT_READY, "hung")
+    assert assess(galera.agent) == ReadinessVerdict(NOT_READY, "hung")
     galera.server.answer = lambda user, statement: None
-    assert assess(galera.agent) == Verdict(NOT_READY, "hung")
+    assert assess(galera.agent) == ReadinessVerdict(NOT_READY, "hung")
     disk_problems.clear()
     assert "did not answer" in assess(galera.agent).reason
 
@@ -242,7 +242,7 @@ def test_lock_on_another_table_explains_only_the_clients_waits(database: Databas
         "metadata_lock": [("1", "SHARED_READ_ONLY", "a", "b"), ("malformed", "", "", "")],
         "processlist": [("1", "backup", "41", "", "", ""), waiter],
     }
-    assert "wait for session 1 on n1" in database.agent.hindrance()
+    assert "wait for session 1 on n1" in database.agent.blocker()
     database.write = 1205
     assert "no blocking session" in assess(database.agent).reason
     database.reports["metadata_lock"] = [("1", "BACKUP_FTWRL2", "", "")]

@@ -10,7 +10,7 @@ import pytest
 
 from quorate.agents.common.recovery import read_reports
 from quorate.agents.galera.agent import Galera
-from quorate.agents.galera.state import NO_UUID, WAIT, NodeState
+from quorate.agents.galera.state import NO_UUID, WAIT, GaleraState
 from quorate.agents.openstack.dashboard import Dashboard
 from quorate.lib.ocf.params import Params
 from quorate.lib.ocf.watch_records import WatchRecord
@@ -73,7 +73,9 @@ def test_node_with_older_data_waits_and_joins(cluster: FakeCluster) -> None:
     assert node.published_state() == f"run:{U}"
 
 
-@pytest.mark.parametrize(("joined_after", "spawned_after"), [(6.0, 6.0), (60.0, 20.0)], ids=["in time", "too slow"])
+@pytest.mark.parametrize(
+    ("joined_after", "spawned_after"), [(6.0, 6.0), (40.0, 40.0), (200.0, 60.0)], ids=["IST", "small SST", "long SST"]
+)
 def test_nodes_join_one_at_a_time(cluster: FakeCluster, joined_after: float, spawned_after: float) -> None:
     """Servers that join at the same time block each other, and one can then get an incomplete IST."""
     node = GaleraNode(cluster, "n2")
@@ -86,7 +88,7 @@ def test_nodes_join_one_at_a_time(cluster: FakeCluster, joined_after: float, spa
     cluster.clock.at(joined_after, lambda: cluster.write("n1", "quorate-galera", f"run:{U}"))
     spawned: list[float] = []
     node.host.on_spawn = lambda process: (spawned.append(cluster.clock.now - began), node.set_status())
-    assert node.act("start") == (SUCCESS, "")
+    assert node.act("start", timeout=300) == (SUCCESS, "")
     assert spawned == [pytest.approx(spawned_after, abs=0.7)]
 
 
@@ -212,7 +214,7 @@ def test_failed_wsrep_recover_fails_the_start(cluster: FakeCluster) -> None:
 def test_different_cluster_uuids_are_refused(cluster: FakeCluster) -> None:
     node = GaleraNode(cluster)
     node.grastate(10, 0)
-    cluster.write("n2", "quorate-galera", NodeState(WAIT, U.replace("6", "7"), 5).encode())
+    cluster.write("n2", "quorate-galera", GaleraState(WAIT, U.replace("6", "7"), 5).encode())
     rc, reason = node.act("start")
     assert rc == ERR_GENERIC
     assert "different clusters" in reason
@@ -338,7 +340,7 @@ def test_disconnected_server_fails_at_once_unless_the_disk_is_full(cluster: Fake
     assert "cannot rejoin without a restart" in reason
     # A peer that needs this node's position must not have to wait for disk space.
     node.host.files.remove("/var/lib/mysql/ibtmp1")
-    cluster.write("n2", "quorate-galera", NodeState(WAIT, U, 11).encode())
+    cluster.write("n2", "quorate-galera", GaleraState(WAIT, U, 11).encode())
     cluster.write("n3", "quorate-galera", None)
     assert node.act("monitor")[0] == ERR_GENERIC
 
@@ -460,7 +462,7 @@ def test_start_fails_early_if_a_peer_must_be_stopped_first(cluster: FakeCluster,
     """Pacemaker can stop the peer only after this start returns."""
     node = GaleraNode(cluster)
     node.grastate(12, 0)
-    cluster.write("n2", "quorate-galera", NodeState(WAIT, U, 11).encode())
+    cluster.write("n2", "quorate-galera", GaleraState(WAIT, U, 11).encode())
     cluster.write("n3", "quorate-galera", f"{phase}:{U}")
     before = cluster.clock.now
     rc, reason = node.act("start", timeout=300)
@@ -727,7 +729,7 @@ def test_election_is_repeated_after_publishing_boot(cluster: FakeCluster) -> Non
     node = GaleraNode(cluster)
     node.grastate(10, 1)
     others_probed(cluster)
-    newer = NodeState(WAIT, U, 20).encode()
+    newer = GaleraState(WAIT, U, 20).encode()
     set_attribute = node.host.attributes.set
 
     def set_then_publish_peer(name: str, value: str) -> None:

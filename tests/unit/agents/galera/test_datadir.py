@@ -76,7 +76,7 @@ def test_crash_during_ddl_is_not_an_empty_datadir(host: FakeHost, datadir: Datad
     # Galera has no UUID in the file while a DDL statement runs: every node of a cluster that loses its power during
     # a migration of a service's schema looks like this.
     host.files.put(f"{DATADIR}/grastate.dat", grastate(NO_UUID, -1))
-    position = agent(host).start_procedure().position()
+    position = agent(host).starting_node().position()
     assert position.encode() == f"wait:{U}:42:interrupted-ddl"
     # The bootstrap keeps the cluster UUID.
     datadir.prepare_bootstrap(position.uuid, position.seqno)
@@ -89,12 +89,12 @@ def test_crash_during_ddl_is_not_an_empty_datadir(host: FakeHost, datadir: Datad
 def test_incomplete_sst_has_no_position(host: FakeHost, datadir: Datadir) -> None:
     host.files.put(f"{DATADIR}/grastate.dat", grastate(NO_UUID, -1))
     datadir.begin_join(U)
-    assert agent(host).start_procedure().position().encode() == f"wait:{NO_UUID}:-1:incomplete-sst"
+    assert agent(host).starting_node().position().encode() == f"wait:{NO_UUID}:-1:incomplete-sst"
     assert host.ran == []
     datadir.mark_running(U)
     host.commands["/usr/sbin/mariadbd"] = Result(1, "", "InnoDB: corrupted page")
     with pytest.raises(OcfError, match="corrupted page"):
-        agent(host).start_procedure().position()
+        agent(host).starting_node().position()
 
 
 def test_crash_during_bootstrap_keeps_the_position(host: FakeHost, datadir: Datadir) -> None:
@@ -102,14 +102,14 @@ def test_crash_during_bootstrap_keeps_the_position(host: FakeHost, datadir: Data
     host.files.put(f"{DATADIR}/grastate.dat", grastate(U, -1))
     datadir.prepare_bootstrap(U, 42)
     host.commands["/usr/sbin/mariadbd"] = Result(0, "", f"WSREP: Recovered position: {NO_UUID}:-1\n")
-    assert agent(host).start_procedure().position().encode() == f"wait:{U}:42:safe-to-bootstrap"
+    assert agent(host).starting_node().position().encode() == f"wait:{U}:42:safe-to-bootstrap"
 
 
 def test_no_truncation_of_a_state_file_changes_its_meaning(host: FakeHost, datadir: Datadir) -> None:
     state = grastate(U, 1234, 1)
     for length in range(len(state) - 1):
         host.files.put(f"{DATADIR}/grastate.dat", state[:length])
-        assert agent(host).start_procedure().position().encode() == f"wait:{U}:42:recovered"
+        assert agent(host).starting_node().position().encode() == f"wait:{U}:42:recovered"
     for length in range(len(VIEW) - 1):
         host.files.put(f"{DATADIR}/gvwstate.dat", VIEW[:length])
         assert datadir.view() == ()
@@ -134,10 +134,10 @@ def test_only_a_datadir_without_user_databases_is_empty(
     host.files.put(f"{DATADIR}/{file}")
     if grastate is not None:
         host.files.put(f"{DATADIR}/grastate.dat", grastate)
-    assert agent(host).start_procedure().position().empty is empty
+    assert agent(host).starting_node().position().empty is empty
 
 
 def test_unreadable_data_of_unknown_origin_is_not_empty(host: FakeHost) -> None:
     host.commands["/usr/sbin/mariadbd"] = Result(1, "", "InnoDB: corrupted page")
     with pytest.raises(OcfError, match="corrupted page"):
-        agent(host).start_procedure().position()
+        agent(host).starting_node().position()

@@ -11,7 +11,9 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from quorate.agents.galera.agent import Galera
+from quorate.agents.galera.bootstrap import Bootstrapper
 from quorate.agents.galera.election import decide, earlier_joiners, peers_not_starting, peers_yet_to_acknowledge
+from quorate.agents.galera.join import Joiner
 from quorate.agents.galera.monitor import blocks_election
 from quorate.agents.galera.state import (
     BOOT,
@@ -29,7 +31,7 @@ from quorate.agents.galera.state import (
     UNKNOWN,
     UNREACHABLE,
     WAIT,
-    NodeState,
+    GaleraState,
 )
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import OcfError
@@ -44,17 +46,17 @@ U = "6b1e0000-0000-0000-0000-000000000001"
 V = "6b1e0000-0000-0000-0000-000000000002"
 
 
-def wait(seqno: int, safe: bool = False, uuid: str = U) -> NodeState:
-    return NodeState(WAIT, uuid, seqno, SAFE_TO_BOOTSTRAP if safe else NORMAL)
+def wait(seqno: int, safe: bool = False, uuid: str = U) -> GaleraState:
+    return GaleraState(WAIT, uuid, seqno, SAFE_TO_BOOTSTRAP if safe else NORMAL)
 
 
-FRESH = NodeState(WAIT)
-BOOTS = NodeState(BOOT, U, 9)
-RUNS = NodeState(RUN, U)
-OUTSIDE = NodeState(NON_PRIMARY, U)
+FRESH = GaleraState(WAIT)
+BOOTS = GaleraState(BOOT, U, 9)
+RUNS = GaleraState(RUN, U)
+OUTSIDE = GaleraState(NON_PRIMARY, U)
 
 
-def action(me: str, states: dict[str, NodeState], quorate: bool = True) -> str:
+def action(me: str, states: dict[str, GaleraState], quorate: bool = True) -> str:
     return decide(me, PEERS, states, quorate=quorate).action
 
 
@@ -62,18 +64,18 @@ def action(me: str, states: dict[str, NodeState], quorate: bool = True) -> str:
 
 
 def test_the_views_of_exactly_half_of_the_nodes_prove_nothing() -> None:
-    states = {"n1": NodeState(WAIT, U, 9, view=("a", "b")), "n2": NodeState(WAIT, U, 8, view=("b", "a"))}
+    states = {"n1": GaleraState(WAIT, U, 9, view=("a", "b")), "n2": GaleraState(WAIT, U, 8, view=("b", "a"))}
     assert decide("n1", PEERS, states, quorate=True).action == "bootstrap"
     assert decide("n1", (*PEERS, "n4"), states, quorate=True).action == "wait"
 
 
 def test_failed_bootstraps_break_a_tie_but_never_outweigh_newer_data() -> None:
-    def failed(seqno: int, failures: int) -> NodeState:
-        state = NodeState.decode(NodeState(WAIT, U, seqno, view=("a", "b"), failures=failures).encode())
+    def failed(seqno: int, failures: int) -> GaleraState:
+        state = GaleraState.decode(GaleraState(WAIT, U, seqno, view=("a", "b"), failures=failures).encode())
         assert state
         return state
 
-    def elected(*states: NodeState) -> list[str]:
+    def elected(*states: GaleraState) -> list[str]:
         return [node for node in PEERS if action(node, dict(zip(PEERS, states, strict=True))) == "bootstrap"]
 
     assert elected(failed(9, 1), wait(9), wait(9)) == ["n2"]
@@ -97,7 +99,7 @@ def test_failed_bootstraps_break_a_tie_but_never_outweigh_newer_data() -> None:
         ("n1", {"n1": wait(9), "n2": wait(8)}, "wait"),
         ("n1", {"n1": wait(9)}, "wait"),
         ("n1", {"n1": FRESH, "n2": FRESH}, "wait"),
-        ("n1", {"n1": NodeState(WAIT, NO_UUID, -1, SAFE_TO_BOOTSTRAP), "n2": FRESH}, "wait"),
+        ("n1", {"n1": GaleraState(WAIT, NO_UUID, -1, SAFE_TO_BOOTSTRAP), "n2": FRESH}, "wait"),
         # The last to leave need not wait for the others.
         ("n2", {"n2": wait(9, True)}, "bootstrap"),
         ("n1", {"n1": wait(8), "n2": wait(9, True)}, "wait"),
@@ -115,7 +117,7 @@ def test_failed_bootstraps_break_a_tie_but_never_outweigh_newer_data() -> None:
         ("n1", {"n1": wait(9, True), "n2": wait(5, uuid=V)}, "refuse"),
     ],
 )
-def test_decisions(me: str, states: dict[str, NodeState], expected: str) -> None:
+def test_decisions(me: str, states: dict[str, GaleraState], expected: str) -> None:
     assert action(me, states) == expected
 
 
@@ -125,15 +127,15 @@ def test_decisions(me: str, states: dict[str, NodeState], expected: str) -> None
         ({"n2": wait(1)}, True),
         # Both starts may already have failed.
         ({"n2": wait(1), "n3": wait(2)}, True),
-        ({"n2": wait(1), "n3": NodeState(UNREACHABLE, U)}, True),
+        ({"n2": wait(1), "n3": GaleraState(UNREACHABLE, U)}, True),
         ({"n2": wait(1), "n3": OUTSIDE}, True),
         ({"n2": BOOTS}, False),
-        ({"n2": NodeState(JOIN, U)}, False),
+        ({"n2": GaleraState(JOIN, U)}, False),
         # n2 cannot join the non-primary n3.
-        ({"n2": NodeState(JOIN, U), "n3": OUTSIDE}, True),
+        ({"n2": GaleraState(JOIN, U), "n3": OUTSIDE}, True),
     ],
 )
-def test_peers_not_starting(states: dict[str, NodeState], expected: bool) -> None:
+def test_peers_not_starting(states: dict[str, GaleraState], expected: bool) -> None:
     assert peers_not_starting("n1", PEERS, {"n1": wait(3), **states}) is expected
 
 
@@ -142,18 +144,18 @@ def test_peers_not_starting(states: dict[str, NodeState], expected: bool) -> Non
     [
         ({"n1": RUNS, "n3": wait(1)}, ()),
         ({"n1": wait(1), "n3": RUNS}, ("n1",)),
-        ({"n1": RUNS, "n3": NodeState(JOIN, U)}, ("n3",)),
-        ({"n1": wait(1), "n3": NodeState(JOIN, U)}, ("n1", "n3")),
-        ({"n1": RUNS, "n3": NodeState(SYNC, U)}, ("n3",)),
-        ({"n1": RUNS, "n3": NodeState("transfer", U)}, ()),
+        ({"n1": RUNS, "n3": GaleraState(JOIN, U)}, ("n3",)),
+        ({"n1": wait(1), "n3": GaleraState(JOIN, U)}, ("n1", "n3")),
+        ({"n1": RUNS, "n3": GaleraState(SYNC, U)}, ("n3",)),
+        ({"n1": RUNS, "n3": GaleraState("transfer", U)}, ()),
     ],
 )
-def test_join_order(states: dict[str, NodeState], expected: tuple[str, ...]) -> None:
+def test_join_order(states: dict[str, GaleraState], expected: tuple[str, ...]) -> None:
     assert earlier_joiners("n2", PEERS, {"n2": wait(3), **states}) == expected
 
 
 def test_node_that_crashed_while_starting_joins_last() -> None:
-    states = {"n1": NodeState(WAIT, U, 3, failures=1), "n2": RUNS, "n3": wait(3)}
+    states = {"n1": GaleraState(WAIT, U, 3, failures=1), "n2": RUNS, "n3": wait(3)}
     assert earlier_joiners("n1", PEERS, states) == ("n3",)
     assert earlier_joiners("n3", PEERS, states) == ()
 
@@ -166,11 +168,11 @@ def test_node_that_crashed_while_starting_joins_last() -> None:
         ({"n2": wait(1), "n3": BOOTS}, False),
         ({"n2": wait(1), "n3": OUTSIDE}, True),
         ({"n2": OUTSIDE, "n3": OUTSIDE}, False),
-        ({"n2": NodeState(JOIN, U)}, False),
+        ({"n2": GaleraState(JOIN, U)}, False),
         ({}, False),
     ],
 )
-def test_non_primary_server_blocks_the_election(states: dict[str, NodeState], expected: bool) -> None:
+def test_non_primary_server_blocks_the_election(states: dict[str, GaleraState], expected: bool) -> None:
     assert blocks_election("n1", {"n1": OUTSIDE, **states}) is expected
 
 
@@ -189,7 +191,7 @@ def test_bootstrap_needs_quorum_but_join_does_not() -> None:
         {"n1": wait(10, True), "n2": wait(20, True)},
     ],
 )
-def test_safe_to_bootstrap_never_beats_a_higher_seqno(states: dict[str, NodeState]) -> None:
+def test_safe_to_bootstrap_never_beats_a_higher_seqno(states: dict[str, GaleraState]) -> None:
     # Regression: with a node missing, the first node with the flag was elected regardless of the seqnos.
     assert action("n1", states) != "bootstrap"
 
@@ -206,7 +208,7 @@ positions = st.builds(
 
 
 @given(st.tuples(positions, positions, positions))
-def test_with_all_present_exactly_one_is_chosen_and_it_has_the_newest_data(held: tuple[NodeState, ...]) -> None:
+def test_with_all_present_exactly_one_is_chosen_and_it_has_the_newest_data(held: tuple[GaleraState, ...]) -> None:
     states = dict(zip(PEERS, held, strict=True))
     chosen = [name for name in PEERS if action(name, states) == "bootstrap"]
     assert len(chosen) == 1
@@ -214,11 +216,11 @@ def test_with_all_present_exactly_one_is_chosen_and_it_has_the_newest_data(held:
     assert {action(name, states) for name in PEERS if name not in chosen} == {"wait"}
 
 
-node_states = st.one_of(positions, st.sampled_from([BOOTS, RUNS, OUTSIDE, NodeState(SYNC, U), wait(3, uuid=V)]))
+node_states = st.one_of(positions, st.sampled_from([BOOTS, RUNS, OUTSIDE, GaleraState(SYNC, U), wait(3, uuid=V)]))
 
 
 @given(st.dictionaries(st.sampled_from(PEERS), node_states), st.sampled_from(PEERS), st.booleans())
-def test_no_bootstrap_while_a_peer_is_active(states: dict[str, NodeState], me: str, quorate: bool) -> None:
+def test_no_bootstrap_while_a_peer_is_active(states: dict[str, GaleraState], me: str, quorate: bool) -> None:
     states.setdefault(me, wait(2))
     decision = action(me, states, quorate)
     others = [p for n, p in states.items() if n != me]
@@ -231,24 +233,24 @@ def test_no_bootstrap_while_a_peer_is_active(states: dict[str, NodeState], me: s
 
 
 @given(st.dictionaries(st.sampled_from(PEERS), node_states), st.booleans())
-def test_same_states_never_elect_two_nodes(states: dict[str, NodeState], quorate: bool) -> None:
+def test_same_states_never_elect_two_nodes(states: dict[str, GaleraState], quorate: bool) -> None:
     assert sum(action(name, states, quorate) == "bootstrap" for name in states if states[name].phase == WAIT) <= 1
 
 
-def all_states(me: int) -> list[NodeState | None]:
+def all_states(me: int) -> list[GaleraState | None]:
     """Return the possible states of node index *me*, given two seqnos and two clusters. None means absent."""
     ids = ("a", "b", "c")
     mine = ids[me]
     others = [each for each in ids if each != ids[me]]
     views = [(), (mine,), *((mine, other) for other in others), (mine, *others)]
     data = [
-        NodeState(WAIT, U, seqno, state)
+        GaleraState(WAIT, U, seqno, state)
         for seqno in (1, 2)
         for state in (SAFE_TO_BOOTSTRAP, DISK_FULL, INTERRUPTED_DDL)
     ]
-    data += [NodeState(WAIT, U, seqno, NORMAL, view=view) for seqno in (1, 2) for view in views]
-    data += [FRESH, NodeState(WAIT, condition=INCOMPLETE_SST), wait(2, uuid=V)]
-    return [None, *data, *(NodeState(phase, U, 2) for phase in (BOOT, JOIN, SYNC, RUN, NON_PRIMARY, UNREACHABLE))]
+    data += [GaleraState(WAIT, U, seqno, NORMAL, view=view) for seqno in (1, 2) for view in views]
+    data += [FRESH, GaleraState(WAIT, condition=INCOMPLETE_SST), wait(2, uuid=V)]
+    return [None, *data, *(GaleraState(phase, U, 2) for phase in (BOOT, JOIN, SYNC, RUN, NON_PRIMARY, UNREACHABLE))]
 
 
 def test_no_combination_of_states_causes_split_brain_or_loses_a_commit() -> None:
@@ -280,8 +282,8 @@ def test_no_combination_of_states_causes_split_brain_or_loses_a_commit() -> None
 
 
 @given(node_states)
-def test_state_encoding_round_trips(position: NodeState) -> None:
-    decoded = NodeState.decode(position.encode())
+def test_state_encoding_round_trips(position: GaleraState) -> None:
+    decoded = GaleraState.decode(position.encode())
     assert decoded is not None
     assert decoded.encode() == position.encode()
     assert decoded.phase == position.phase
@@ -290,12 +292,12 @@ def test_state_encoding_round_trips(position: NodeState) -> None:
 
 @pytest.mark.parametrize("text", ["", "run", "wait", "wait:U", "wait:U:x:1", "wait:U::1", "dance:U:1:1", "run:U:1"])
 def test_malformed_state_is_ignored(text: str) -> None:
-    assert NodeState.decode(text) is None
+    assert GaleraState.decode(text) is None
 
 
 def test_unrecognised_condition_is_neither_empty_nor_comparable() -> None:
     for uuid in (U, NO_UUID):
-        decoded = NodeState.decode(f"wait:{uuid}:5:other")
+        decoded = GaleraState.decode(f"wait:{uuid}:5:other")
         assert decoded is not None
         assert decoded.empty is False
         assert decoded.comparable is False
@@ -304,7 +306,7 @@ def test_unrecognised_condition_is_neither_empty_nor_comparable() -> None:
 @pytest.mark.parametrize("text", ["wait:U:--5:1", "wait:U:²:1", "boot:U:-:0"])
 def test_malformed_seqno_is_ignored(text: str) -> None:
     # int() raises ValueError after lstrip().isdigit().
-    assert NodeState.decode(text) is None
+    assert GaleraState.decode(text) is None
 
 
 # --- state machine
@@ -334,7 +336,7 @@ class Node:
         self.joining = False
         self.damaged: dict[str, str] = {}
 
-    def read_position(self) -> NodeState:
+    def read_position(self) -> GaleraState:
         """Write the state files, damage them, and return what the real agent makes of them."""
         host = FakeHost()
         agent = agent_on(host)
@@ -348,7 +350,7 @@ class Node:
             host.files.remove(f"/var/lib/mysql/{name}")
             if content is not None:
                 host.files.content[f"/var/lib/mysql/{name}"] = content
-        return agent.start_procedure().position()
+        return agent.starting_node().position()
 
 
 class Election(RuleBasedStateMachine):
@@ -396,10 +398,10 @@ class Election(RuleBasedStateMachine):
         self.log.append((name, value))
         self.nodes[name].wrote = len(self.log)
 
-    def view(self, name: str) -> dict[str, NodeState]:
-        states: dict[str, NodeState] = {}
+    def view(self, name: str) -> dict[str, GaleraState]:
+        states: dict[str, GaleraState] = {}
         for writer, value in self.log[: self.nodes[name].delivered]:
-            position = NodeState.decode(value)
+            position = GaleraState.decode(value)
             if position is None:
                 states.pop(writer, None)
             else:
@@ -409,7 +411,7 @@ class Election(RuleBasedStateMachine):
 
     def position(self, name: str, phase: str = WAIT) -> str:
         found = self.nodes[name].read_position()
-        return NodeState(phase, found.uuid, found.seqno, found.condition, view=found.view).encode()
+        return GaleraState(phase, found.uuid, found.seqno, found.condition, view=found.view).encode()
 
     @rule(
         names=st.sets(st.sampled_from(PEERS), min_size=1),
@@ -520,7 +522,7 @@ class Election(RuleBasedStateMachine):
         node = self.nodes[name]
         if node.cluster and node.cluster.primary:
             node.joining = False
-            self.write(name, NodeState(RUN, U).encode())
+            self.write(name, GaleraState(RUN, U).encode())
             node.stage = "running"
 
     # membership changes
@@ -723,7 +725,7 @@ def agent_on(host: FakeHost, timeout: float = 60) -> Galera:
 
 def test_the_agent_reads_its_position() -> None:
     cluster = FakeCluster(PEERS)
-    position = agent_on(FakeHost("n1", cluster)).start_procedure().position()
+    position = agent_on(FakeHost("n1", cluster)).starting_node().position()
     assert position.phase == WAIT
     assert position.uuid == U
     assert position.seqno == 10
@@ -734,8 +736,8 @@ def test_agent_does_not_bootstrap_if_a_peer_published_boot_first() -> None:
     cluster = FakeCluster(PEERS)
     host = FakeHost("n1", cluster)
     agent = agent_on(host)
-    cluster.write("n2", ATTRIBUTE, NodeState(BOOT, U, 10).encode())
-    assert agent.start_procedure().try_bootstrap(wait(10), {}) == "n2 is bootstrapping"
+    cluster.write("n2", ATTRIBUTE, GaleraState(BOOT, U, 10).encode())
+    assert Bootstrapper(agent.starting_node()).try_bootstrap(wait(10), {}) == "n2 is bootstrapping"
     assert host.spawned == []
     # It reverts to WAIT.
     assert cluster.views["n2"][ATTRIBUTE, "n1"] == wait(10).encode()
@@ -746,7 +748,9 @@ def test_agent_does_not_bootstrap_if_a_peer_group_port_is_open() -> None:
     host = FakeHost("n1", cluster)
     agent = agent_on(host)
     host.serve(("10.0.0.3", 4567))
-    assert agent.start_procedure().try_bootstrap(wait(10), {}) == "n3 is already listening on Galera port 4567"
+    assert (
+        Bootstrapper(agent.starting_node()).try_bootstrap(wait(10), {}) == "n3 is already listening on Galera port 4567"
+    )
     assert host.spawned == []
 
 
@@ -757,8 +761,8 @@ def test_agent_confirms_the_election_only_once_its_own_write_is_visible() -> Non
     cluster.delay = {"n1": 0.3}
     host = FakeHost("n1", cluster)
     agent = agent_on(host)
-    cluster.write("n2", ATTRIBUTE, NodeState(BOOT, U, 10).encode())
-    reason = agent.start_procedure().try_bootstrap(wait(10), {})
+    cluster.write("n2", ATTRIBUTE, GaleraState(BOOT, U, 10).encode())
+    reason = Bootstrapper(agent.starting_node()).try_bootstrap(wait(10), {})
     assert host.spawned == [], "n2 published BOOT first, but n1 bootstrapped too"
     assert reason == "n2 is bootstrapping"
 
@@ -775,25 +779,25 @@ def test_joiner_withdraws_its_position() -> None:
     states: list[str | None] = []
     host.on_spawn = lambda process: states.append(cluster.views["n2"].get((ATTRIBUTE, "n1")))
     with pytest.raises(OcfError, match="Join timed out"):
-        agent.start_procedure().join(wait(10), U)
+        Joiner(agent.starting_node(), agent.client()).join(wait(10), U)
     assert len(host.spawned) == 1
     assert states[0] is None or not states[0].startswith(WAIT), f"the joiner still publishes {states[0]}"
 
 
 def test_node_with_data_of_another_cluster_refuses_to_join() -> None:
     other = "11111111-1111-1111-1111-111111111111"
-    mine = NodeState(WAIT, other, 5)
-    decision = decide("n1", ("n1", "n2"), {"n1": mine, "n2": NodeState("run", NO_UUID)}, quorate=True)
+    mine = GaleraState(WAIT, other, 5)
+    decision = decide("n1", ("n1", "n2"), {"n1": mine, "n2": GaleraState("run", NO_UUID)}, quorate=True)
     assert decision.action == "join"
-    decision = decide("n1", ("n1", "n2"), {"n1": mine, "n2": NodeState("run", other)}, quorate=True)
+    decision = decide("n1", ("n1", "n2"), {"n1": mine, "n2": GaleraState("run", other)}, quorate=True)
     assert decision.action == "join"
     ours = "22222222-2222-2222-2222-222222222222"
-    decision = decide("n1", ("n1", "n2"), {"n1": mine, "n2": NodeState("run", ours)}, quorate=True)
+    decision = decide("n1", ("n1", "n2"), {"n1": mine, "n2": GaleraState("run", ours)}, quorate=True)
     assert decision.action == "refuse"
 
 
-def killed(seqno: int, *view: str, condition: str = NORMAL) -> NodeState:
-    return NodeState(WAIT, U, seqno, condition, view=view)
+def killed(seqno: int, *view: str, condition: str = NORMAL) -> GaleraState:
+    return GaleraState(WAIT, U, seqno, condition, view=view)
 
 
 LOST = frozenset({"n3"})
@@ -815,7 +819,7 @@ LOST = frozenset({"n3"})
         ({"n1": FRESH, "n2": FRESH}, LOST, "wait"),
         ({"n1": killed(9, "a", "b", "c"), "n2": FRESH}, LOST, "bootstrap"),
         # A peer with a published state does not count as lost.
-        ({"n1": wait(9), "n2": wait(8), "n3": NodeState(UNREACHABLE, U)}, LOST, "wait"),
+        ({"n1": wait(9), "n2": wait(8), "n3": GaleraState(UNREACHABLE, U)}, LOST, "wait"),
         # At the same seqno, intact data beats an interrupted DDL.
         ({"n1": killed(9, condition=INTERRUPTED_DDL), "n2": wait(8), "n3": wait(8)}, frozenset(), "bootstrap"),
         ({"n1": killed(9, condition=INTERRUPTED_DDL), "n2": wait(9), "n3": wait(8)}, frozenset(), "wait"),
@@ -828,12 +832,12 @@ LOST = frozenset({"n3"})
             "wait",
         ),
         # An incomplete SST shows that data existed, so the empty nodes must not create a new cluster.
-        ({"n1": FRESH, "n2": NodeState(WAIT, condition=INCOMPLETE_SST), "n3": FRESH}, frozenset(), "wait"),
-        ({"n1": wait(9), "n2": NodeState(WAIT, condition=INCOMPLETE_SST), "n3": FRESH}, frozenset(), "bootstrap"),
+        ({"n1": FRESH, "n2": GaleraState(WAIT, condition=INCOMPLETE_SST), "n3": FRESH}, frozenset(), "wait"),
+        ({"n1": wait(9), "n2": GaleraState(WAIT, condition=INCOMPLETE_SST), "n3": FRESH}, frozenset(), "bootstrap"),
     ],
 )
 def test_election_with_absent_or_impaired_nodes(
-    states: dict[str, NodeState], lost: frozenset[str], expected: str
+    states: dict[str, GaleraState], lost: frozenset[str], expected: str
 ) -> None:
     decision = decide("n1", PEERS, states, quorate=True, lost=lost)
     assert decision.action == expected
@@ -847,8 +851,8 @@ def test_a_diverged_node_is_not_elected() -> None:
     assert actions == ["bootstrap", "wait", "wait"]
 
 
-PLAIN_MARIADB = NodeState(WAIT, condition=STANDALONE)
-UNREADABLE = NodeState(WAIT, U, condition=UNKNOWN)
+PLAIN_MARIADB = GaleraState(WAIT, condition=STANDALONE)
+UNREADABLE = GaleraState(WAIT, U, condition=UNKNOWN)
 
 
 @pytest.mark.parametrize(
@@ -863,16 +867,18 @@ UNREADABLE = NodeState(WAIT, U, condition=UNKNOWN)
         ((PLAIN_MARIADB, UNREADABLE, RUNS), ["refuse", "join", "wait"]),
     ],
 )
-def test_data_without_a_position_is_never_treated_as_empty(states: tuple[NodeState, ...], expected: list[str]) -> None:
+def test_data_without_a_position_is_never_treated_as_empty(
+    states: tuple[GaleraState, ...], expected: list[str]
+) -> None:
     assert [action(name, dict(zip(PEERS, states, strict=True))) for name in PEERS] == expected
 
 
 @pytest.mark.parametrize(
-    "position", [killed(9, "a", "b"), killed(9, condition=INTERRUPTED_DDL), NodeState(WAIT, condition=INCOMPLETE_SST)]
+    "position", [killed(9, "a", "b"), killed(9, condition=INTERRUPTED_DDL), GaleraState(WAIT, condition=INCOMPLETE_SST)]
 )
-def test_every_state_field_round_trips(position: NodeState) -> None:
-    decoded = NodeState.decode(position.encode())
+def test_every_state_field_round_trips(position: GaleraState) -> None:
+    decoded = GaleraState.decode(position.encode())
     assert decoded is not None
-    assert {name: getattr(decoded, name) for name in NodeState.__slots__} == {
-        name: getattr(position, name) for name in NodeState.__slots__
+    assert {name: getattr(decoded, name) for name in GaleraState.__slots__} == {
+        name: getattr(position, name) for name in GaleraState.__slots__
     }

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from functools import partial
 from signal import SIGKILL, SIGTERM
 
 import pytest
 
 from quorate.agents.galera.agent import Galera
-from quorate.agents.galera.state import NO_UUID, RUN, WAIT, NodeState
+from quorate.agents.galera.state import NO_UUID, RUN, WAIT, GaleraState
 from quorate.agents.galera.transfer import find_failure
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
@@ -24,7 +25,7 @@ def joining(*components: str) -> GaleraNode:
     cluster = FakeCluster(("n1", "n2", "n3"))
     node = GaleraNode(cluster)
     for name, address in (("n2", "10.0.0.2"), ("n3", "10.0.0.3")):
-        cluster.write(name, "quorate-galera", NodeState(RUN, U).encode())
+        cluster.write(name, "quorate-galera", GaleraState(RUN, U).encode())
         node.host.serve((address, 4567))
     node.grastate(12, 0)
     remaining = list(components)
@@ -56,6 +57,68 @@ def test_non_primary_joiner_fails_the_start_soon() -> None:
     assert node.act("start", timeout=300)[0] != SUCCESS
     assert node.host.clock.monotonic() - before < 15
     assert len(node.host.spawned) == 1
+
+
+def applying_ist(seconds: int) -> GaleraNode:
+    """Return a joiner that reports non-Primary, but applies write sets for *seconds*."""
+    node = joining("non-Primary")
+    node.host.files.put("/proc/uptime", "1000000 0")
+
+    def apply(seqno: int) -> None:
+        node.set_status("non-Primary", "OFF", wsrep_last_committed=str(seqno))
+        node.host.files.times["/var/lib/mysql/ib_logfile0"] = node.host.clock.time()
+
+    for second in range(1, seconds):
+        node.host.clock.at(second, partial(apply, 1000 * second))
+    return node
+
+
+def test_joiner_that_reports_non_primary_during_its_ist_has_not_left() -> None:
+    node = applying_ist(8)
+    node.host.clock.at(8, node.set_status)
+    assert node.act("start", timeout=300) == (SUCCESS, "")
+    assert node.published_state() == f"run:{U}"
+
+
+def test_non_primary_joiner_fails_once_its_ist_stops() -> None:
+    node = applying_ist(4)
+    before = node.host.clock.monotonic()
+    assert node.act("start", timeout=300)[0] == ERR_GENERIC
+    assert 8 <= node.host.clock.monotonic() - before < 15
+
+
+def test_monitor_follows_a_long_ist_of_a_joiner_that_reports_non_primary() -> None:
+    node = applying_ist(100)
+    assert node.act("start", timeout=300) == (SUCCESS, "")
+    for _ in range(4):
+        node.host.clock.sleep(20)
+        assert node.act("monitor", non_primary_timeout="10")[0] == DEGRADED
+        assert node.published_state() == f"transfer:{U}"
+    node.host.clock.sleep(30)
+    node.act("monitor", non_primary_timeout="10")
+    node.host.clock.sleep(20)
+    assert node.act("monitor", non_primary_timeout="10")[0] == ERR_GENERIC
+
+
+def test_third_member_is_not_released_during_the_sst_of_the_second() -> None:
+    """The state "transfer" ends the third member's wait, whose join then failed with an incomplete IST."""
+    node = joining("SST")
+    node.host.cluster.write("n3", "quorate-galera", GaleraState(WAIT).encode())
+    node.host.clock.at(40, node.set_status)
+    assert node.act("start", timeout=300) == (SUCCESS, "")
+    history = node.host.cluster.history
+    published = [value for name, key, value in history if (name, key) == ("n1", "quorate-galera")]
+    assert [str(value).partition(":")[0] for value in published] == ["wait", "join", "sync", "run"]
+
+
+@pytest.mark.parametrize(("timeout", "returned_after"), [(300, 60), (60, 20)])
+def test_waiting_peer_does_not_keep_a_long_sst_in_the_start(timeout: int, returned_after: int) -> None:
+    node = joining("SST")
+    node.host.cluster.write("n3", "quorate-galera", GaleraState(WAIT).encode())
+    before = node.host.clock.monotonic()
+    assert node.act("start", timeout=timeout) == (SUCCESS, "")
+    assert node.host.clock.monotonic() - before == pytest.approx(returned_after, abs=3)
+    assert node.published_state() == f"transfer:{U}"
 
 
 def transferring() -> GaleraNode:
@@ -110,7 +173,7 @@ def test_joiner_that_hangs_after_leaving_the_cluster_is_killed() -> None:
 def test_joiner_fails_if_it_blocks_an_election() -> None:
     node = transferring()
     for name in ("n2", "n3"):
-        node.host.cluster.write(name, "quorate-galera", NodeState(WAIT, U, 20).encode())
+        node.host.cluster.write(name, "quorate-galera", GaleraState(WAIT, U, 20).encode())
     assert node.act("monitor")[0] == ERR_GENERIC
 
 
@@ -214,8 +277,8 @@ def test_a_server_that_cannot_read_its_data_keeps_it_and_names_the_command(cause
     assert reason[:127].endswith("quorate-recover galera --rebuild n1")
 
 
-@pytest.mark.parametrize("peers", [NodeState(RUN, U), NodeState(WAIT, U, 5)], ids=["join", "bootstrap"])
-def test_a_refusal_to_start_is_not_explained_by_the_log_of_an_earlier_run(peers: NodeState) -> None:
+@pytest.mark.parametrize("peers", [GaleraState(RUN, U), GaleraState(WAIT, U, 5)], ids=["join", "bootstrap"])
+def test_a_refusal_to_start_is_not_explained_by_the_log_of_an_earlier_run(peers: GaleraState) -> None:
     node = joining("Primary")
     for name, address in (("n2", "10.0.0.2"), ("n3", "10.0.0.3")):
         node.host.cluster.write(name, "quorate-galera", peers.encode())
@@ -237,8 +300,8 @@ def test_unreadable_data_without_grastate_is_not_overwritten() -> None:
     assert not node.host.spawned
 
 
-@pytest.mark.parametrize(("peers", "delayed"), [(NodeState(RUN, U), True), (NodeState(WAIT, U, 20), False)])
-def test_retry_is_not_delayed_during_an_election(peers: NodeState, delayed: bool) -> None:
+@pytest.mark.parametrize(("peers", "delayed"), [(GaleraState(RUN, U), True), (GaleraState(WAIT, U, 20), False)])
+def test_retry_is_not_delayed_during_an_election(peers: GaleraState, delayed: bool) -> None:
     node = damaged("0 [ERROR] Permission denied")
     for name in ("n2", "n3"):
         node.host.cluster.write(name, "quorate-galera", peers.encode())

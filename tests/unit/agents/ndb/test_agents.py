@@ -15,7 +15,7 @@ from quorate.agents.ndb.client import ManagementClient
 from quorate.agents.ndb.data import NdbData
 from quorate.agents.ndb.mgmd import NdbMgmd
 from quorate.agents.ndb.sql import NdbSql
-from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, Verdict
+from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, ReadinessVerdict
 from quorate.agents.sentinel.observe.readiness_checks import assess
 from quorate.lib.ocf.params import Params
 from quorate.lib.ocf.readiness import ACTION
@@ -360,7 +360,7 @@ def test_only_the_sentinel_checks_the_disk_of_a_data_node(site: Site, disk_probl
     )
     assert assess(agent).state == READY
     disk_problems.append(DiskProblem("hung"))
-    assert assess(agent) == Verdict(NOT_READY, "hung")
+    assert assess(agent) == ReadinessVerdict(NOT_READY, "hung")
     assert site.act(NdbData, "monitor", depth=10) == (SUCCESS, "")
     disk_problems.clear()
     agent.management_client = lambda: ManagementClient(agent.host, [], "", agent.sessions())
@@ -465,16 +465,16 @@ def test_start_fails_without_the_ndbcluster_engine(site: Site) -> None:
 # --- long node restarts and damaged data
 
 
-def joins_running_peers(site: Site, monkeypatch: pytest.MonkeyPatch) -> FakeHost:
+def joins_running_peers(site: Site) -> FakeHost:
     """Return n1, whose data node will be in a start phase that copies data."""
-    monkeypatch.setattr("quorate.agents.ndb.start.LAST_WAITING_PHASE", -1)
+    site.start_phase = 4
     site.states.update({12: "STARTED", 13: "STARTED"})
     site.write_sysfile("n1", 40)
     return site.hosts["n1"]
 
 
-def test_start_returns_during_a_long_node_restart(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    host = joins_running_peers(site, monkeypatch)
+def test_start_returns_during_a_long_node_restart(site: Site) -> None:
+    host = joins_running_peers(site)
     assert site.act(NdbData, "start") == (SUCCESS, "")
     assert site.act(NdbData, "monitor")[0] == DEGRADED
     assert host.attributes.all("quorate-ndb-data")["n1"] == "transfer"
@@ -515,10 +515,8 @@ def data_files(host: FakeHost) -> dict[str, bytes]:
         ("Another node failed during system restart", 2308, False),
     ],
 )
-def test_no_error_message_moves_the_data(
-    site: Site, monkeypatch: pytest.MonkeyPatch, message: str, code: int, names_command: bool
-) -> None:
-    host = joins_running_peers(site, monkeypatch)
+def test_no_error_message_moves_the_data(site: Site, message: str, code: int, names_command: bool) -> None:
+    host = joins_running_peers(site)
     before = data_files(host)
     host.on_spawn = lambda process: exit_with(host, process.pid, message, code)
     rc, reason = site.act(NdbData, "start")
@@ -530,11 +528,9 @@ def test_no_error_message_moves_the_data(
 
 
 @pytest.mark.parametrize("content", [None, b"", bytes(100)])
-def test_tables_without_a_readable_system_file_are_not_handed_to_ndb(
-    site: Site, monkeypatch: pytest.MonkeyPatch, content: bytes | None
-) -> None:
+def test_tables_without_a_readable_system_file_are_not_handed_to_ndb(site: Site, content: bytes | None) -> None:
     """NDB would reinitialise the directory."""
-    host = joins_running_peers(site, monkeypatch)
+    host = joins_running_peers(site)
     host.files.put(f"{DATA}/ndb_11_fs/LCP/0/T2F0.ctl")
     del host.files.content[path := f"{DATA}/ndb_11_fs/D1/DBDIH/P0.sysfile"]
     if content is not None:
@@ -562,9 +558,9 @@ CONTROL_FILE = b"NDBBCKUP".ljust(4096, b"\0")
     ],
 )
 def test_node_without_its_checkpoint_is_not_started_with_empty_tables(
-    site: Site, monkeypatch: pytest.MonkeyPatch, changes: dict[str, bytes | None], starts: bool
+    site: Site, changes: dict[str, bytes | None], starts: bool
 ) -> None:
-    host = joins_running_peers(site, monkeypatch)
+    host = joins_running_peers(site)
     for table in (2, 13, 14):
         host.files.put(f"{DATA}/ndb_11_fs/D1/DBDIH/S{table}.FragList")
     intact = {"0/T2F0.ctl": CONTROL_FILE, "0/T13F0.ctl": CONTROL_FILE, "0/T13F0.Data": b"rows"}
@@ -576,8 +572,8 @@ def test_node_without_its_checkpoint_is_not_started_with_empty_tables(
     assert reason.endswith(REBUILD) == (not starts)
 
 
-def test_node_restart_that_fails_after_its_start_is_reported(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    host = joins_running_peers(site, monkeypatch)
+def test_node_restart_that_fails_after_its_start_is_reported(site: Site) -> None:
+    host = joins_running_peers(site)
     assert site.act(NdbData, "start") == (SUCCESS, "")
     exit_with(host, *host.processes, "Invalid LCP")
     assert site.act(NdbData, "stop") == (SUCCESS, "")
@@ -595,8 +591,8 @@ def test_node_restart_that_fails_after_its_start_is_reported(site: Site, monkeyp
     assert not site.data_node().store().failed_restart()
 
 
-def test_node_restart_that_was_stopped_has_not_failed(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    joins_running_peers(site, monkeypatch)
+def test_node_restart_that_was_stopped_has_not_failed(site: Site) -> None:
+    joins_running_peers(site)
     for action in ("start", "stop", "start"):
         assert site.act(NdbData, action) == (SUCCESS, "")
     assert not any(request.startswith(b"stop") for request in site.requests)

@@ -10,28 +10,28 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
-from quorate.agents.common.decision import Decision
+from quorate.agents.common.decision import StartDecision
 from quorate.agents.common.timeline import Survey, Timeline, can_follow
 from quorate.agents.common.timeline import newest as newest_timeline
 from quorate.agents.ndb import sysfile as ndb_sysfile
 from quorate.agents.ndb.election import decide, find_split_brain, peers_not_starting
-from quorate.agents.ndb.state import RUN, UNREACHABLE, UNREADABLE, WAIT, NodeState
+from quorate.agents.ndb.state import RUN, UNREACHABLE, UNREADABLE, WAIT, NdbState
 from tests.support.damage import DAMAGES
 from tests.support.fake_host import FakeFiles
 from tests.support.ndb_files import sysfile
 
 NODES = ("n1", "n2", "n3")
 ONE_GROUP = (NODES,)
-RUNS = NodeState(RUN)
-DIED = NodeState(UNREACHABLE)
+RUNS = NdbState(RUN)
+DIED = NdbState(UNREACHABLE)
 
 
-def at(newest: int, given_up: str = "", **down: int) -> NodeState:
+def at(newest: int, given_up: str = "", **down: int) -> NdbState:
     """Return the state of a stopped node at GCI *newest*, which was completed without the nodes in *down*."""
-    return NodeState(WAIT, newest, down, given_up=frozenset(given_up.split()))
+    return NdbState(WAIT, newest, down, given_up=frozenset(given_up.split()))
 
 
-def decision(me: str, states: dict[str, NodeState], quorate: bool = True, **timelines: Any) -> Decision:
+def decision(me: str, states: dict[str, NdbState], quorate: bool = True, **timelines: Any) -> StartDecision:
     return decide(me, ONE_GROUP, states, quorate=quorate, **timelines)
 
 
@@ -73,7 +73,7 @@ def decision(me: str, states: dict[str, NodeState], quorate: bool = True, **time
         ({"n2": at(9), "n3": at(9)}, "wait", ()),
     ],
 )
-def test_decisions(states: dict[str, NodeState], action: str, without: tuple[str, ...]) -> None:
+def test_decisions(states: dict[str, NdbState], action: str, without: tuple[str, ...]) -> None:
     result = decision("n1", states)
     assert result.action == action
     assert result.without == without
@@ -115,7 +115,7 @@ def test_each_node_group_needs_a_node_with_data() -> None:
     ("states", "expected"),
     [({"n2": at(1)}, True), ({"n2": at(1), "n3": at(2)}, False), ({"n2": at(1), "n3": DIED}, True), ({}, True)],
 )
-def test_peers_not_starting(states: dict[str, NodeState], expected: bool) -> None:
+def test_peers_not_starting(states: dict[str, NdbState], expected: bool) -> None:
     assert peers_not_starting("n1", NODES, {"n1": at(3), **states}) is expected
 
 
@@ -123,7 +123,7 @@ names = st.sampled_from(NODES)
 node_states = st.one_of(
     st.just(RUNS),
     st.builds(
-        lambda newest, down, given_up, attempt: NodeState(
+        lambda newest, down, given_up, attempt: NdbState(
             WAIT, newest, down, given_up=frozenset(given_up), attempt=attempt
         ),
         st.integers(-1, 9),
@@ -135,8 +135,8 @@ node_states = st.one_of(
 
 
 @given(node_states)
-def test_state_encoding_round_trips(state: NodeState) -> None:
-    decoded = NodeState.decode(state.encode())
+def test_state_encoding_round_trips(state: NdbState) -> None:
+    decoded = NdbState.decode(state.encode())
     assert decoded is not None
     assert decoded.encode() == state.encode()
     assert decoded.phase == state.phase
@@ -162,7 +162,7 @@ def test_state_encoding_round_trips(state: NodeState) -> None:
     ],
 )
 def test_malformed_state_is_ignored(text: str) -> None:
-    assert NodeState.decode(text) is None
+    assert NdbState.decode(text) is None
 
 
 # --- state machine
@@ -219,7 +219,7 @@ class Restarts(RuleBasedStateMachine):
 
     def __init__(self) -> None:
         super().__init__()
-        self.log: list[tuple[str, NodeState | None]] = []
+        self.log: list[tuple[str, NdbState | None]] = []
         self.nodes = {name: Node() for name in NODES}
         self.clusters: list[Cluster] = []
         self.next = 0
@@ -236,11 +236,11 @@ class Restarts(RuleBasedStateMachine):
 
     # attrd
 
-    def write(self, name: str, state: NodeState | None) -> None:
+    def write(self, name: str, state: NdbState | None) -> None:
         self.log.append((name, state))
 
-    def view(self, name: str) -> dict[str, NodeState]:
-        states: dict[str, NodeState] = {}
+    def view(self, name: str) -> dict[str, NdbState]:
+        states: dict[str, NdbState] = {}
         for writer, state in self.log[: self.nodes[name].delivered]:
             if state is None:
                 states.pop(writer, None)
@@ -283,7 +283,7 @@ class Restarts(RuleBasedStateMachine):
         node.attempt = self.next
         node.given_up = frozenset()
         node.stage = "published"
-        self.write(name, NodeState(WAIT, node.read_checkpoint(), node.down, attempt=node.attempt))
+        self.write(name, NdbState(WAIT, node.read_checkpoint(), node.down, attempt=node.attempt))
 
     @rule(name=names)
     def give_up(self, name: str) -> None:
@@ -293,7 +293,7 @@ class Restarts(RuleBasedStateMachine):
         if node.stage == "published" and len(silent) == 1:
             node.given_up = silent
             self.write(
-                name, NodeState(WAIT, node.read_checkpoint(), node.down, given_up=node.given_up, attempt=node.attempt)
+                name, NdbState(WAIT, node.read_checkpoint(), node.down, given_up=node.given_up, attempt=node.attempt)
             )
 
     def decide(self, name: str) -> None:
@@ -489,7 +489,7 @@ def test_model_detects_a_lost_commit(monkeypatch: pytest.MonkeyPatch) -> None:
 
     assert last_one_stays_away().nodes["n1"].stage == "published"
     monkeypatch.setitem(
-        globals(), "decision", lambda me, states, **_: Decision("bootstrap", "", tuple({*NODES} - {*states}))
+        globals(), "decision", lambda me, states, **_: StartDecision("bootstrap", "", tuple({*NODES} - {*states}))
     )
     with pytest.raises(AssertionError, match="is on a disk"):
         last_one_stays_away()

@@ -9,7 +9,7 @@ import pytest
 from quorate.agents.ndb import client, config
 from quorate.agents.ndb import sysfile as ndb_sysfile
 from quorate.agents.ndb.client import STARTED
-from quorate.agents.ndb.config import Settings, connectstring, groups, node_id, render, replica_count
+from quorate.agents.ndb.config import NdbSettings, connectstring, groups, node_id, render, replica_count
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
 from quorate.lib.system.deadline import Deadline
 from tests.support.fake_host import FakeHost
@@ -37,7 +37,7 @@ def sections(text: str) -> list[tuple[str, dict[str, str]]]:
 
 
 def test_node_ids_follow_the_order_of_peers() -> None:
-    found = sections(render(PEERS, Settings()))
+    found = sections(render(PEERS, NdbSettings()))
     ids = [(kind, each["NodeId"], each.get("HostName", "")) for kind, each in found if "NodeId" in each]
     assert [each for each in ids if each[2] == "10.0.0.2"] == [
         ("ndb_mgmd", "2", "10.0.0.2"),
@@ -52,34 +52,34 @@ def test_node_ids_follow_the_order_of_peers() -> None:
 
 
 def test_every_api_slot_is_bound_to_a_host() -> None:
-    found = sections(render(PEERS, Settings(api_hosts=["10.0.0.9"])))
+    found = sections(render(PEERS, NdbSettings(api_hosts=["10.0.0.9"])))
     assert [each["HostName"] for kind, each in found if kind == "api"] == sorted([*PEERS.values(), "10.0.0.9"] * 2)
 
 
 @pytest.mark.parametrize("hosts", [["0.0.0.0"], ["127.0.0.1"], ["10.0.0.0/24"], ["backup"], ["10.0.0.9"] * 200])
 def test_invalid_api_hosts_are_refused(hosts: list[str]) -> None:
     with pytest.raises(ValueError, match="api_hosts"):
-        render(PEERS, Settings(api_hosts=hosts))
+        render(PEERS, NdbSettings(api_hosts=hosts))
 
 
 def test_automatic_partial_start_is_disabled() -> None:
-    defaults = sections(render(PEERS, Settings()))[0][1]
+    defaults = sections(render(PEERS, NdbSettings()))[0][1]
     assert defaults["StartPartialTimeout"] == defaults["StartPartitionedTimeout"] == "0"
     assert defaults["NoOfReplicas"] == "3"
 
 
 @pytest.mark.parametrize(("tls", "expected"), [("allow", []), ("prefer", ["RequireCertificate"])])
 def test_tls_modes(tls: str, expected: list[str]) -> None:
-    data, management, *_ = sections(render(PEERS, Settings(tls=tls)))
+    data, management, *_ = sections(render(PEERS, NdbSettings(tls=tls)))
     required = [[name for name in each if name.startswith("Require")] for _, each in (data, management)]
     assert required == [expected, expected]
-    _, strict = sections(render(PEERS, Settings(tls="require")))[0]
+    _, strict = sections(render(PEERS, NdbSettings(tls="require")))[0]
     assert strict["RequireCertificate"] == strict["RequireTls"] == "true"
 
 
 def test_output_is_deterministic_and_options_override_defaults() -> None:
-    assert render(PEERS, Settings()) == render(dict(PEERS), Settings())
-    defaults = sections(render(PEERS, Settings(options=["MaxNoOfTables=7", "ODirect=1"])))[0][1]
+    assert render(PEERS, NdbSettings()) == render(dict(PEERS), NdbSettings())
+    defaults = sections(render(PEERS, NdbSettings(options=["MaxNoOfTables=7", "ODirect=1"])))[0][1]
     assert defaults["MaxNoOfTables"] == "7"
     assert defaults["ODirect"] == "1"
 
@@ -107,7 +107,7 @@ def test_status_reply_is_parsed() -> None:
     host = FakeHost()
     answer = b"node status\nnodes: 2\nnode.11.type: NDB\nnode.11.status: STARTING\nnode.11.startphase: 4\n"
     host.serve(("h", 1186), answer + b"node.12.status: NO_CONTACT\nnode.12.address: \n\n")
-    found = client.status(client.Sessions(host), ("h", 1186), "NDB", Deadline(host.clock, 1))
+    found = client.status(client.ManagementSessions(host), ("h", 1186), "NDB", Deadline(host.clock, 1))
     assert {node: repr(state) for node, state in found.items()} == {11: "STARTING, start phase 4", 12: "NO_CONTACT"}
 
 
@@ -116,7 +116,7 @@ def test_reply_of_another_protocol_is_rejected(answer: bytes) -> None:
     host = FakeHost()
     host.serve(("h", 1186), answer)
     with pytest.raises(HealthCheckError, match="not an NDB management node"):
-        client.status(client.Sessions(host), ("h", 1186), "NDB", Deadline(host.clock, 1))
+        client.status(client.ManagementSessions(host), ("h", 1186), "NDB", Deadline(host.clock, 1))
 
 
 STATUS = b"node status\nnodes: 1\nnode.11.type: NDB\nnode.11.status: STARTED\n\n"
@@ -137,10 +137,12 @@ def test_client_uses_tls_if_the_server_requires_it(tmp_path: Path, certificate: 
     certificate = {"own": own, "untrusted": untrusted, "lost": f"{tmp_path}/lost", "": ""}[certificate]
     if reason:
         with pytest.raises(TlsVerificationError, match=reason):
-            client.status(client.Sessions(host), ("h", 1186), "NDB", Deadline(host.clock, 1), certificate)
+            client.status(client.ManagementSessions(host), ("h", 1186), "NDB", Deadline(host.clock, 1), certificate)
         return
     assert (
-        client.status(client.Sessions(host), ("h", 1186), "NDB", Deadline(host.clock, 1), certificate)[11].status
+        client.status(client.ManagementSessions(host), ("h", 1186), "NDB", Deadline(host.clock, 1), certificate)[
+            11
+        ].status
         == STARTED
     )
     assert other_end.received == [b"get status\ntypes: NDB\n\n", b"start tls\n\n", b"get status\ntypes: NDB\n\n"]
@@ -152,7 +154,7 @@ def test_tls_shutdown_without_a_reply_is_an_error(tmp_path: Path) -> None:
     host = FakeHost()
     host.sockets["h", 1186] = lambda: other_end
     with pytest.raises(HealthCheckError, match="closed the connection without an answer"):
-        client.status(client.Sessions(host), ("h", 1186), "NDB", Deadline(host.clock, 1), own)
+        client.status(client.ManagementSessions(host), ("h", 1186), "NDB", Deadline(host.clock, 1), own)
 
 
 class TlsManagementNode:
@@ -162,7 +164,7 @@ class TlsManagementNode:
         self.host = FakeHost()
         self.connections: list[TlsSocket] = []
         self._certificate = issue(directory, "own")
-        self._sessions = client.Sessions(self.host)
+        self._sessions = client.ManagementSessions(self.host)
         self.host.sockets["h", 1186] = self._accept
 
     def _accept(self) -> TlsSocket:

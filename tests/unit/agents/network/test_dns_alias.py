@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.agents.network import dns_alias, nsupdate
 from quorate.agents.network.dns_alias import DnsAlias
 from quorate.agents.network.nsupdate import parse_key
 from quorate.agents.network.records import Update
 from quorate.agents.sentinel.act import aliases
-from quorate.lib.ocf.agent import Context
+from quorate.lib.ocf.agent import ActionContext
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, SUCCESS
 from tests.support.calling import RecordingLog, run_action
 from tests.support.fake_host import FakeCluster, FakeHost
@@ -82,13 +83,14 @@ def test_malformed_key_is_not_quoted(text: str) -> None:
 def serve_records(monkeypatch: pytest.MonkeyPatch, records: dict[str, int]) -> None:
     """Answer the agent's queries from *records*, and apply its updates to them."""
 
-    def send(agent: DnsAlias, alias: object, update: Update) -> None:
+    def send(host: FakeHost, update: Update, **options: object) -> None:
         records.update(dict.fromkeys(update.add, 5))
         for address in update.remove:
             del records[address]
 
-    monkeypatch.setattr(DnsAlias, "_query", lambda agent, alias: dict(records))
-    monkeypatch.setattr(DnsAlias, "_send", send)
+    monkeypatch.setattr(dns_alias, "address_records", lambda *arguments: dict(records))
+    monkeypatch.setattr(nsupdate, "read_key", lambda host, path: parse_key(KEY.encode()))
+    monkeypatch.setattr(nsupdate, "send", send)
 
 
 def test_reload_replaces_this_nodes_old_address_and_no_other(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -163,6 +165,6 @@ def test_sentinel_removes_a_withdrawn_peers_record(
     assert run_action(DnsAlias, host, "start", given)[0] == SUCCESS
     records = dict.fromkeys(listed, 5)
     serve_records(monkeypatch, records)
-    context = Context(host, RecordingLog(), instance="r1", action="monitor", timeout=20, node="n1")
+    context = ActionContext(host, RecordingLog(), instance="r1", action="monitor", timeout=20, node="n1")
     aliases.remove_peers(context, given, lambda: ["n2"])
     assert set(records) == remaining

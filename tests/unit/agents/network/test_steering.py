@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorate.agents.network.steering import commands
-from quorate.lib.probes.haproxy import Server
+from quorate.lib.probes.haproxy import BackendServer
 from tests.support.haproxy_stats import NODES, server
 
 STATES = st.tuples(st.sampled_from(["UP", "UP 1/2", "DOWN", "MAINT"]), st.integers(0, 1), st.integers(0, 1))
@@ -25,7 +25,7 @@ def test_withdrawn_server_loses_its_weight_and_sessions_in_both_backends_of_its_
 
 def test_http_requests_in_progress_may_finish() -> None:
     row = {"# pxname": "neutron-api", "status": "UP", "weight": "1", "scur": "1", "check_status": "", "mode": "http"}
-    servers = [Server({**row, "svname": name}) for name in NODES]
+    servers = [BackendServer({**row, "svname": name}) for name in NODES]
     assert list(commands(servers, {("neutron-api", "n1")}, {"neutron-api"})) == ["set server neutron-api/n1 weight 0"]
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.agents.openstack.dashboard import Dashboard
-from quorate.agents.openstack.keystone import Keystone
+from quorate.agents.openstack.keystone import KeystoneApi
 from quorate.agents.openstack.nova_api import NovaApi
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, ERR_PERM, NOT_RUNNING, SUCCESS
 from tests.support.calling import run_action
@@ -13,7 +13,7 @@ from tests.support.fake_host import HORIZON_SITE, HTTP_OK, SIGSTOP, FakeHost, Fa
 from tests.support.openstack_node import CONF, DATABASE, Machine, mysql_handshake
 
 
-@pytest.fixture(params=[Keystone, NovaApi], ids=lambda a: a.name)
+@pytest.fixture(params=[KeystoneApi, NovaApi], ids=lambda a: a.name)
 def machine(request: pytest.FixtureRequest) -> Machine:
     node = Machine(request.param)
     assert node.act("start") == (SUCCESS, "")
@@ -99,7 +99,7 @@ def test_validation_errors(machine: Machine) -> None:
 
 
 def test_start_succeeds_while_the_database_is_down() -> None:
-    machine = Machine(Keystone)
+    machine = Machine(KeystoneApi)
     machine.host.on_spawn = lambda process: machine.host.serve(machine.port, b"HTTP/1.0 500 Oops\r\n\r\n")
     assert machine.act("start") == (SUCCESS, "")
     machine.host.serve(machine.port, b"HTTP/1.0 500 Oops\r\n\r\n", closes=True)
@@ -132,7 +132,7 @@ def test_start_fails_early_and_quotes_the_log_of_an_application_that_cannot_load
 
 
 def test_start_tolerates_a_few_bad_responses() -> None:
-    machine = Machine(Keystone)
+    machine = Machine(KeystoneApi)
     host = machine.host
     host.sockets[DATABASE] = lambda: mysql_handshake(host)
     host.on_spawn = lambda process: host.serve(machine.port, b"HTTP/1.0 503 Unavailable\r\n\r\n", closes=True)

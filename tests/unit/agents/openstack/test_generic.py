@@ -9,7 +9,7 @@ import pytest
 from quorate.agents import registry
 from quorate.agents.openstack.generic_api import OpenstackApi
 from quorate.agents.openstack.generic_daemon import OpenstackDaemon
-from quorate.lib.ocf.agent import Context
+from quorate.lib.ocf.agent import ActionContext
 from quorate.lib.ocf.declare import WATCH_RECORD
 from quorate.lib.ocf.dispatch import call
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, NOT_RUNNING, SUCCESS
@@ -69,7 +69,7 @@ def test_the_sentinel_knows_the_service_by_the_id_of_its_resource() -> None:
     node = Node()
     node.start_api("secrets", 300)
     record = json.loads(node.files.read(WATCH_RECORD.path("secrets")))
-    context = Context(node, RecordingLog(), instance="secrets", action="readiness", timeout=20)
+    context = ActionContext(node, RecordingLog(), instance="secrets", action="readiness", timeout=20)
     agent = registry.load(record["agent"]).create(context, record["parameters"])
     assert agent.name == "secrets"
     assert agent.params.text("config") == "/etc/barbican/barbican.conf"

@@ -8,7 +8,7 @@ from quorate.agents.openstack import db_check, horizon_settings, oslo_config
 from quorate.agents.openstack.apache.config import Config
 from quorate.agents.openstack.dashboard import Dashboard
 from quorate.lib.rc import DEGRADED, ERR_ARGS, SUCCESS
-from quorate.lib.system.listeners import Listener
+from quorate.lib.system.listeners import ListeningSocket
 from tests.support.calling import run_action
 from tests.support.fake_host import HORIZON_SITE, HTTP_OK, FakeHost, FakeSocket
 
@@ -37,7 +37,7 @@ def test_the_monitor_follows_a_reload_to_another_port(host: FakeHost) -> None:
     descriptor = f"/proc/{min(host.processes)}/fd/3"
     host.files.put(descriptor)
     host.files.links[descriptor] = "socket:[7]"
-    host.listening[81] = [Listener("0.0.0.0", 0, 7)]
+    host.listening[81] = [ListeningSocket("0.0.0.0", 0, 7)]
     host.files.put("/etc/apache2/apache2.conf", HORIZON_SITE.replace("80", "81"))
     host.sockets["127.0.0.1", 81] = host.sockets.pop(ADDRESS)
     assert run_action(Dashboard, host, "monitor") == (SUCCESS, "")

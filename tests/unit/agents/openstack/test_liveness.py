@@ -6,7 +6,7 @@ from itertools import product
 
 import pytest
 
-from quorate.agents.openstack.keystone import Keystone
+from quorate.agents.openstack.keystone import KeystoneApi
 from quorate.agents.openstack.liveness import decide
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
@@ -17,12 +17,12 @@ from tests.support.fake_host import HTTP_OK, FakeCluster, FakeHost
 from tests.support.openstack_node import DATABASE, Machine, mysql_handshake
 
 
-def test_restart_needs_a_whole_grace_period_without_an_excuse() -> None:
+def test_restart_needs_a_whole_grace_period_without_an_exemption() -> None:
     alone = ("", {"n2": True, "n3": False})
     for history in product((alone, ("", {"n2": False}), ("the database is down", {"n2": True})), repeat=6):
         since = None
-        for now, (obstacle, peers) in enumerate(history):
-            decision = decide(since, now, grace=2, obstacle=obstacle, peers=peers)
+        for now, (exemption, peers) in enumerate(history):
+            decision = decide(since, now, grace=2, exemption=exemption, peers=peers)
             since = decision.since
             assert decision.restart == (history[: now + 1][-3:] == (alone,) * 3)
 
@@ -31,7 +31,7 @@ class Node(Machine):
     """A Keystone that has worked, and no longer answers."""
 
     def __init__(self, name: str, cluster: FakeCluster) -> None:
-        super().__init__(Keystone, FakeHost(name, cluster))
+        super().__init__(KeystoneApi, FakeHost(name, cluster))
         self.name = name
         assert self.act("start") == (SUCCESS, "")
         self.host.sockets[DATABASE] = lambda: mysql_handshake(self.host)
@@ -44,7 +44,7 @@ class Node(Machine):
         clock = self.host.clock
         for _ in range(count):
             began = clock.monotonic()
-            codes.append(run_action(Keystone, self.host, "monitor", given, timeout=20, node=self.name)[0])
+            codes.append(run_action(KeystoneApi, self.host, "monitor", given, timeout=20, node=self.name)[0])
             assert clock.monotonic() - began < 17
             clock.sleep(200)
         return codes
@@ -85,7 +85,7 @@ def test_outage_that_only_the_sentinel_sees_prevents_a_restart(node: Node) -> No
 
 def test_sentinel_reports_a_suspended_worker_but_no_timeout(node: Node) -> None:
     host = node.host
-    agent = Keystone(context(node.host, "monitor"), Params(Keystone.parameters, {}))
+    agent = KeystoneApi(context(node.host, "monitor"), Params(KeystoneApi.parameters, {}))
     assert agent.sentinel_check(Deadline(host.clock, 10)) == ""
     assert not agent.is_healthy()
     main = agent.processes.pid()

@@ -7,9 +7,8 @@ import re
 
 import pytest
 
-from quorate.agents.openstack.api import ApiService
 from quorate.agents.openstack.dashboard import Dashboard
-from quorate.agents.openstack.keystone import OWN_PADDING, Keystone
+from quorate.agents.openstack.keystone import OWN_PADDING, KeystoneApi
 from quorate.agents.openstack.nova_api import NovaApi
 from quorate.agents.openstack.service_token import RENEW_AFTER, RETRY_AFTER_ERROR, RETRY_AFTER_REFUSAL, ServiceToken
 from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN
@@ -19,7 +18,7 @@ from quorate.lib.ocf.readiness import ACTION
 from quorate.lib.rc import DEGRADED, SUCCESS, OcfError
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
-from quorate.lib.system.listeners import Listener
+from quorate.lib.system.listeners import ListeningSocket
 from tests.support.calling import context, run_action
 from tests.support.fake_host import HTTP_OK, FakeCluster, FakeHost, FakeSocket
 from tests.support.openstack_node import Machine
@@ -98,7 +97,7 @@ def test_answer_to_a_valid_token(nova: Nova, answer: bytes, state: str) -> None:
 
 def test_keystone_validates_the_token_of_another_check_and_needs_its_keys(nova: Nova) -> None:
     host = nova.host
-    keystone = Keystone(context(host, ACTION), Params(Keystone.parameters, {"port": "5000"}))
+    keystone = KeystoneApi(context(host, ACTION), Params(KeystoneApi.parameters, {"port": "5000"}))
     host.files.put("/etc/keystone/keystone.conf", "", 0o640)
     host.files.directories.add("/etc/keystone/fernet-keys")
     host.files.put("/etc/keystone/fernet-keys/0")
@@ -138,15 +137,14 @@ def test_dashboard_says_when_it_cannot_check_keystone(settings: str) -> None:
 
 
 def test_another_accounts_program_gets_no_request(nova: Nova) -> None:
-    nova.host.listening[nova.port[1]] = [Listener(address="127.0.0.1", uid=1000, inode=1)]
+    nova.host.listening[nova.port[1]] = [ListeningSocket(address="127.0.0.1", uid=1000, inode=1)]
     assert assess(nova.checked).state == NOT_READY
     assert nova.tokens == []
 
 
 @pytest.mark.parametrize("peer", [REJECTED, b"HTTP/1.0 404 Not Found\r\n\r\n"], ids=["working", "404"])
-def test_no_peer_can_make_an_api_stop(nova: Nova, peer: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_peer_can_make_an_api_stop(nova: Nova, peer: bytes) -> None:
     """Regression: another web server on a peer made every instance fail while Keystone was down, and stay stopped."""
-    monkeypatch.setattr(ApiService, "_backend_problem", lambda self, **options: "")
     host = nova.host
     nova.authenticated = UNAVAILABLE
     host.commands["crm_resource"] = Result(0, "n1\nn2\n", "")

@@ -37,7 +37,7 @@ def host_with(arguments: str | None = HTTP, ini: str = "") -> FakeHost:
 
 
 def uwsgi(host: FakeHost, given: dict[str, str] | None = None) -> Uwsgi:
-    return Uwsgi(Placement(context(host, "validate-all"), Params(Placement.parameters, given or {})))
+    return Placement(context(host, "validate-all"), Params(Placement.parameters, given or {})).create_server(Uwsgi)
 
 
 @pytest.mark.parametrize(
@@ -100,7 +100,7 @@ def test_an_unused_key_is_a_warning_without_tls_false(monkeypatch: pytest.Monkey
     for given, warnings in (({"tls": "false"}, 0), ({}, 1)):
         server = uwsgi(host, given)
         server.validate()
-        assert len(server.service.context.advice) == warnings
+        assert len(server.context.advice) == warnings
 
 
 @pytest.mark.parametrize(

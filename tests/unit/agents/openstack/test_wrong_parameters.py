@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.admin.node.status.observe import _check_instance
+from quorate.admin.node.status.instance_check import check_instance
 from quorate.agents.network.haproxy import Haproxy
-from quorate.agents.openstack.keystone import Keystone
+from quorate.agents.openstack.keystone import KeystoneApi
 from quorate.agents.sentinel.decide.reports import NOT_READY, UNKNOWN
 from quorate.agents.sentinel.observe.readiness_checks import assess
 from quorate.lib.ocf.params import Params
@@ -30,7 +30,7 @@ class KeystoneSocket(FakeSocket):
 
 @pytest.fixture
 def node() -> Machine:
-    node = Machine(Keystone)
+    node = Machine(KeystoneApi)
     host = node.host
     host.files.put(node.config, "", 0o640)
     host.files.directories.add("/etc/keystone/fernet-keys")
@@ -39,8 +39,8 @@ def node() -> Machine:
     return node
 
 
-def agent(node: Machine, given: dict[str, str]) -> Keystone:
-    return Keystone(context(node.host, "status"), Params(Keystone.parameters, given, lenient=True))
+def agent(node: Machine, given: dict[str, str]) -> KeystoneApi:
+    return KeystoneApi(context(node.host, "status"), Params(KeystoneApi.parameters, given, lenient=True))
 
 
 @pytest.mark.parametrize(
@@ -56,12 +56,12 @@ def agent(node: Machine, given: dict[str, str]) -> Keystone:
     ids=str,
 )
 def test_a_wrong_parameter_is_named_and_stops_nothing(node: Machine, given: dict[str, str]) -> None:
-    assert run_action(Keystone, node.host, "start", given) == (SUCCESS, "")
-    rc, reason = run_action(Keystone, node.host, "monitor", given)
+    assert run_action(KeystoneApi, node.host, "start", given) == (SUCCESS, "")
+    rc, reason = run_action(KeystoneApi, node.host, "monitor", given)
     assert rc == DEGRADED
     watched = agent(node, given)
     assert watched.sentinel_check(watched.deadline) == ""
-    check = _check_instance(agent(node, given))
+    check = check_instance(agent(node, given))
     assert check.answers
     assert all(name in reason and name in check.problem for name in given)
 
@@ -75,7 +75,7 @@ def test_a_mistyped_path_withdraws_nothing(node: Machine) -> None:
 
 def test_status_names_a_value_that_was_replaced_by_the_default(node: Machine) -> None:
     node.act("start")
-    assert "check_timeout" in _check_instance(agent(node, {"check_timeout": "soon"})).problem
+    assert "check_timeout" in check_instance(agent(node, {"check_timeout": "soon"})).problem
 
 
 def test_a_server_that_refuses_every_request_is_alive_but_not_ready(node: Machine) -> None:
@@ -85,7 +85,7 @@ def test_a_server_that_refuses_every_request_is_alive_but_not_ready(node: Machin
     assert assess(agent(node, {})).state == NOT_READY
 
 
-def test_a_parameter_does_not_excuse_an_application_that_has_failed(node: Machine) -> None:
+def test_a_parameter_does_not_exempt_an_application_that_has_failed(node: Machine) -> None:
     node.act("start")
     node.host.serve(node.port, b"HTTP/1.0 500 Error\r\n\r\n", closes=True)
     rc, reason = node.act("monitor", probe_path="/healthcheck")

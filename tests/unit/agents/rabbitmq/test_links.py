@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.agents.common.clustered import parse_peers
+from quorate.agents.common.parameters import parse_peers
 from quorate.agents.rabbitmq.state import DATA, RUN
 from quorate.lib.rc import ERR_GENERIC, SUCCESS
 from tests.support.fake_host import AMQP_START, FakeCluster, FakeSocket

@@ -9,13 +9,13 @@ from pika import spec
 
 from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.agents.rabbitmq.checks.amqp_check import LOST_ROUTES, QUEUE_LIFETIME, STUCK_TIME
-from quorate.agents.sentinel.decide.reports import NOT_READY, READY, Verdict
+from quorate.agents.sentinel.decide.reports import NOT_READY, READY, ReadinessVerdict
 from quorate.agents.sentinel.observe.readiness_checks import assess
 from quorate.lib.ocf.readiness import LocalFault
 from quorate.lib.rc import ERR_GENERIC, SUCCESS
 from tests.support.rabbit_site import Site
 
-LOST = Verdict(NOT_READY, LOST_ROUTES, is_broken=True)
+LOST = ReadinessVerdict(NOT_READY, LOST_ROUTES, is_broken=True)
 BUILT_IN = {"", "amq.topic"}
 
 

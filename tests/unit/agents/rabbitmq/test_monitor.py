@@ -12,8 +12,8 @@ import pytest
 
 from quorate.admin.node.doctor.node import Node, Request
 from quorate.admin.node.doctor.resources import Resource
+from quorate.admin.node.status.instance_check import check
 from quorate.admin.node.status.observation import Check
-from quorate.admin.node.status.observe import check
 from quorate.agents.capacity import Kind, Reading, measure
 from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.agents.rabbitmq.checks import tls_check
@@ -42,7 +42,7 @@ class FakeAmqp:
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.calls: list[tuple[int, str, float]] = []
         self.error: Exception | None = None
-        monkeypatch.setattr("quorate.lib.probes.amqp.Session", self.connect)
+        monkeypatch.setattr("quorate.lib.probes.amqp.AmqpSession", self.connect)
 
     def connect(self, host: object, endpoint: tuple[str, int], login: Login, **_: object) -> FakeAmqp:
         self._account = endpoint[1], login.username

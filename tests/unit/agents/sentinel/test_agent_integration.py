@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from quorate.lib.ocf import daemon, declare, start_action, supervised
+from quorate.lib.ocf import daemon, declare, startup, supervised
 from quorate.lib.ocf.declare import Command
 from quorate.lib.rc import ERR_GENERIC, NOT_RUNNING, SUCCESS
 from quorate.lib.system.host import RealHost
@@ -132,8 +132,9 @@ class Node:
 def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
     created = Node(tmp_path)
     monkeypatch.setattr(declare, "RUN_DIR", str(created.run))
-    for module in (daemon, start_action, supervised):
+    for module in (daemon, startup, supervised):
         monkeypatch.setattr(module, "RUN_DIR", str(created.run))
+    for module in (startup, supervised):
         monkeypatch.setattr(module, "LOG_DIR", str(tmp_path / "log"))
     created.run.mkdir(mode=0o700)
     try:

@@ -7,7 +7,7 @@ import threading
 import pytest
 
 from quorate.agents.sentinel.background import MAX_WAITING_MESSAGES, BackgroundLog
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf import Log
 from tests.support.waiting import until
 
 

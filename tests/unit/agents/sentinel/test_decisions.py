@@ -7,7 +7,14 @@ from unittest.mock import Mock
 
 from quorate.agents.sentinel.act.decisions import DECISIONS, EVICTION_INTERVAL, Decisions
 from quorate.agents.sentinel.decide.majority import Judgement
-from quorate.agents.sentinel.decide.reports import Finding, Member, NodeReport, Report, Situation, Step
+from quorate.agents.sentinel.decide.reports import (
+    EscalationStep,
+    InstanceReport,
+    MajorityFinding,
+    Member,
+    NodeReport,
+    Situation,
+)
 from quorate.lib.ocf.declare import RUN_DIR
 from quorate.lib.system.host import Result
 from tests.support.calling import RecordingLog
@@ -15,8 +22,10 @@ from tests.support.fake_host import FakeHost
 from tests.support.inline_tasks import InlineTasks
 
 NODES = ("n1", "n2", "n3")
-EVICTION = Finding(node="n3", service="", step=Step.EVICT, cause="plain", evidence="It hangs", witnesses=("n1", "n2"))
-SERVING = NodeReport(instances={"db": Report("galera", member=Member(nodes=NODES, since=0.0))})
+EVICTION = MajorityFinding(
+    node="n3", service="", step=EscalationStep.EVICT, cause="plain", evidence="It hangs", witnesses=("n1", "n2")
+)
+SERVING = NodeReport(instances={"db": InstanceReport("galera", member=Member(nodes=NODES, since=0.0))})
 
 
 class Node:

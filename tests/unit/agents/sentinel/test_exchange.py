@@ -15,16 +15,16 @@ from quorate.agents.sentinel.decide.reports import (
     NOT_READY,
     READY,
     UNKNOWN,
-    Finding,
+    EscalationStep,
+    InstanceReport,
     Lateness,
+    MajorityFinding,
     Member,
     NodeReport,
     Penalty,
-    Report,
+    ReadinessVerdict,
     StandIn,
-    Step,
     Target,
-    Verdict,
 )
 from quorate.agents.sentinel.observe.datagrams import MAX_REASON, Datagram, Stamp, decode, encode
 from quorate.agents.sentinel.observe.exchange import (
@@ -39,9 +39,13 @@ from tests.support.fake_host import FakeClock, FakeHost
 
 KEY = b"corosync"
 PEERS = {"n1": "127.0.0.1", "n2": "127.0.0.2"}
-GOOD = NodeReport(instances={"db": Report("galera", Verdict(READY), ready_at=999.0)})
-BAD = NodeReport(instances={"db": Report("galera", Verdict(NOT_READY, "hung", is_broken=True), withdrawn=True)})
-VOTE = Finding(node="n3", service="galera", step=Step.CUT_OFF, cause="plain", evidence="slow", witnesses=("n1",))
+GOOD = NodeReport(instances={"db": InstanceReport("galera", ReadinessVerdict(READY), ready_at=999.0)})
+BAD = NodeReport(
+    instances={"db": InstanceReport("galera", ReadinessVerdict(NOT_READY, "hung", is_broken=True), withdrawn=True)}
+)
+VOTE = MajorityFinding(
+    node="n3", service="galera", step=EscalationStep.CUT_OFF, cause="plain", evidence="slow", witnesses=("n1",)
+)
 
 
 class Pair:
@@ -109,12 +113,14 @@ def test_reports_arrive_despite_an_unreachable_peer_and_expire(pair: Pair) -> No
 
 
 def test_time_of_a_success_is_converted_to_the_receivers_clock(pair: Pair) -> None:
-    report = NodeReport(instances={"db": Report("galera", ready_at=pair.clock.monotonic() - 1)})
+    report = NodeReport(instances={"db": InstanceReport("galera", ready_at=pair.clock.monotonic() - 1)})
     assert decode(KEY, pair.datagram(report), 70.0).report.instances["db"].ready_at == 69.0
 
 
 def test_long_reason_is_shortened(pair: Pair) -> None:
-    datagram = pair.datagram(NodeReport(instances={"db": Report("galera", Verdict(NOT_READY, "x" * 99999))}))
+    datagram = pair.datagram(
+        NodeReport(instances={"db": InstanceReport("galera", ReadinessVerdict(NOT_READY, "x" * 99999))})
+    )
     assert decode(KEY, datagram, 0).report.instances["db"].verdict.reason == "x" * MAX_REASON
 
 
@@ -123,7 +129,7 @@ def test_evidence_and_votes_arrive_unchanged(pair: Pair) -> None:
     confirmation = Confirmation(is_current=True, identity="uuid", task="is a donor", clients_wait=True, detail="A lock")
     member = Member(nodes=("n1", "n2"), since=900.0, client_service="sql", test_queue="q", confirmation=confirmation)
     report = NodeReport(
-        instances={"db": Report("galera", port=3306, writer="n1", scheme="https", member=member)},
+        instances={"db": InstanceReport("galera", port=3306, writer="n1", scheme="https", member=member)},
         lateness={Target("n3", "galera", Request.CAUSAL_READ, "192.0.2.10"): Lateness(1.5, True, 0.5)},
         hears=frozenset({"n1"}),
         restriction="maintenance",
@@ -216,7 +222,7 @@ def test_version_0_4_is_heard_and_recognised() -> None:
         "votes": [{"node": "n3", "step": "stop"}],
     }
     report = decode(KEY, signed(json.dumps(body)), 100).report
-    assert report.instances == {"db": Report("galera", Verdict(READY), ready_at=99.5)}
+    assert report.instances == {"db": InstanceReport("galera", ReadinessVerdict(READY), ready_at=99.5)}
     assert not report.votes
     assert report.is_older_version
 
@@ -229,7 +235,7 @@ def test_datagram_is_compressed_only_for_a_peer_that_can_read_it(pair: Pair) -> 
 
     services = ("galera", "rabbitmq", "memcached", "keystone", "nova-api", "glance-api", "neutron-api", "dashboard")
     report = NodeReport(
-        instances={name: Report(name, Verdict(READY)) for name in services},
+        instances={name: InstanceReport(name, ReadinessVerdict(READY)) for name in services},
         lateness={Target(node, name): Lateness() for node in ("n2", "n3", "n4", "n5") for name in services},
     )
     assert len(sent_to_n2()) > 1500
@@ -273,7 +279,9 @@ def test_later_version_may_add_fields_and_states() -> None:
     instance = ["galera", "new", "", "", False, None, 0, 7, False, None, "", None, "new"]
     required = {"hears": [], "connected": [], "restriction": ""}
     body = json.dumps({"node": "n2", "stamp": ["run", 0, "new"], "new": 1, "instances": {"db": instance}, **required})
-    assert decode(KEY, signed(body), 0).report.instances == {"db": Report("galera", Verdict(UNKNOWN), writer=None)}
+    assert decode(KEY, signed(body), 0).report.instances == {
+        "db": InstanceReport("galera", ReadinessVerdict(UNKNOWN), writer=None)
+    }
 
 
 def test_flood_is_read_in_batches(pair: Pair) -> None:

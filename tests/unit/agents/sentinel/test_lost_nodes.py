@@ -15,7 +15,7 @@ from quorate.agents.sentinel.act import aliases
 from quorate.agents.sentinel.act.isolation import Isolation
 from quorate.agents.sentinel.act.lost_nodes import LostNodeHandler
 from quorate.agents.sentinel.observe import membership
-from quorate.agents.sentinel.observe.membership import View, views
+from quorate.agents.sentinel.observe.membership import MembershipView, views
 from quorate.agents.sentinel.pacemaker import Cluster, unclean_nodes
 from quorate.lib.system.host import Result
 from tests.support.calling import RecordingLog
@@ -99,23 +99,25 @@ class FakeCluster(Cluster):
         return Result(0, "", "")
 
 
-def view(*nodes: int, quorate: bool = True) -> View:
-    return View(frozenset(nodes), quorate=quorate)
+def view(*nodes: int, quorate: bool = True) -> MembershipView:
+    return MembershipView(frozenset(nodes), quorate=quorate)
 
 
-def follow(cluster: FakeCluster, *memberships: View, peers: dict[str, str] = PEERS, ports: str = "") -> list[str]:
+def follow(
+    cluster: FakeCluster, *memberships: MembershipView, peers: dict[str, str] = PEERS, ports: str = ""
+) -> list[str]:
     log = RecordingLog()
     LostNodeHandler(peers, Isolation(ports, cluster, log), cluster, log).follow(lambda: iter(memberships))
     return log.lines
 
 
 @pytest.mark.parametrize("last", [view(1, 2, 3), view(1, quorate=False)], ids=["returns", "quorum lost"])
-def test_proxy_avoids_a_lost_node_only_while_the_majority_misses_it(last: View) -> None:
+def test_proxy_avoids_a_lost_node_only_while_the_majority_misses_it(last: MembershipView) -> None:
     cluster = FakeCluster(cib_with_state(LOST))
     log = RecordingLog()
     avoided: list[object] = []
 
-    def memberships() -> Iterator[View]:
+    def memberships() -> Iterator[MembershipView]:
         yield from (view(1, 2, 3), view(1, 3), last)
         assert avoided == [["n2"], []]
 
@@ -172,7 +174,7 @@ def test_connections_to_a_lost_node_are_closed() -> None:
     ],
     ids=["joined", "stays", "alone", "back"],
 )
-def test_other_membership_changes_close_no_connections(memberships: list[View]) -> None:
+def test_other_membership_changes_close_no_connections(memberships: list[MembershipView]) -> None:
     cluster = FakeCluster(cib_with_state(LOST))
     assert follow(cluster, *memberships) == []
     assert cluster.ran == []
@@ -294,7 +296,7 @@ def test_failed_unblock_is_retried_at_the_next_membership() -> None:
 class FakeLibquorum:
     """Delivers the *pending* memberships, then fails as if Corosync had exited."""
 
-    def __init__(self, *pending: View) -> None:
+    def __init__(self, *pending: MembershipView) -> None:
         self.pending = list(pending)
         self.finalized = False
 
@@ -320,7 +322,7 @@ class FakeLibquorum:
 def test_memberships_are_yielded_until_corosync_exits(monkeypatch: pytest.MonkeyPatch) -> None:
     library = FakeLibquorum(view(1, 2), view(2, quorate=False))
     monkeypatch.setattr(ctypes, "CDLL", lambda name: library)
-    pending: Iterator[View] = views()
+    pending: Iterator[MembershipView] = views()
     assert [(now.nodes, now.quorate) for now in (next(pending), next(pending))] == [({1, 2}, True), ({2}, False)]
     with pytest.raises(OSError, match="cannot get the membership from Corosync"):
         next(pending)
@@ -355,7 +357,10 @@ def test_aliases_learn_of_a_loss_before_fencing(
     alias = '<primitive id="api" provider="quorate" type="dns-alias"/></resources>'
     cluster = FakeCluster(cib_with_state(MEMBER, properties).replace("</resources>", alias))
     log = RecordingLog()
-    memberships = [View(frozenset({1, 2, 3}), quorate=True), View(frozenset({1, 3}), quorate=quorate)]
+    memberships = [
+        MembershipView(frozenset({1, 2, 3}), quorate=True),
+        MembershipView(frozenset({1, 3}), quorate=quorate),
+    ]
     LostNodeHandler(PEERS, Isolation("", cluster, log), cluster, log).follow(lambda: iter(memberships))
     assert started == ([("api", "notify", "n2", 0.0)] if notified else [])
 

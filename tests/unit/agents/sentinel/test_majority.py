@@ -12,7 +12,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, rule, run_stat
 from quorate.agents.common.engine import Confirmation, Request
 from quorate.agents.sentinel.decide import majority
 from quorate.agents.sentinel.decide.majority import EVICT_AFTER
-from quorate.agents.sentinel.decide.reports import WHOLE_NODE, Step
+from quorate.agents.sentinel.decide.reports import WHOLE_NODE, EscalationStep
 from quorate.agents.sentinel.decide.rule import WINDOW
 from tests.support.simulated_sentinels import CLUSTERS, TICK, Site, hang, heal, holds_up, unanswered
 
@@ -40,7 +40,7 @@ def test_member_is_only_reported_unless_all_others_confirm_their_data(answer: Co
     site.confirmations["n2", "rabbitmq"] = answer
     hang(site, "n3")
     site.run(10)
-    assert site.steps(Step.CUT_OFF) == {(Step.CUT_OFF, "n3", "galera")}
+    assert site.steps(EscalationStep.CUT_OFF) == {(EscalationStep.CUT_OFF, "n3", "galera")}
     assert site.obstacles() == "rabbitmq on n2 is not known to have all data"
 
 
@@ -151,14 +151,14 @@ def test_second_member_is_not_cut_off() -> None:
     site.run(4)
     block_applier(site, "n4")
     site.run(30)
-    assert site.steps(Step.CUT_OFF) == {(Step.CUT_OFF, "n3", "galera")}
+    assert site.steps(EscalationStep.CUT_OFF) == {(EscalationStep.CUT_OFF, "n3", "galera")}
 
 
 def test_node_is_evicted_after_a_useless_minute() -> None:
     site = Site()
     hang(site, "n3")
     site.run(70)
-    assert EVICT_AFTER < site.first(Step.EVICT, "n3", WHOLE_NODE) < EVICT_AFTER + 3
+    assert EVICT_AFTER < site.first(EscalationStep.EVICT, "n3", WHOLE_NODE) < EVICT_AFTER + 3
 
 
 def test_missing_member_elsewhere_prevents_the_eviction_but_not_the_other_cut_off() -> None:
@@ -166,7 +166,7 @@ def test_missing_member_elsewhere_prevents_the_eviction_but_not_the_other_cut_of
     del site.started["n2", "rabbitmq"]
     hang(site, "n3")
     site.run(70)
-    assert site.steps(Step.CUT_OFF, Step.EVICT) == {(Step.CUT_OFF, "n3", "galera")}
+    assert site.steps(EscalationStep.CUT_OFF, EscalationStep.EVICT) == {(EscalationStep.CUT_OFF, "n3", "galera")}
 
 
 class Troubles(RuleBasedStateMachine):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 import socket
+import ssl
 import subprocess
 import time
 from collections.abc import Iterator
@@ -15,15 +16,15 @@ from quorate.agents.common.engine import Engine, Request
 from quorate.agents.sentinel.decide.reports import (
     NOT_READY,
     READY,
+    InstanceReport,
     Member,
     NodeReport,
-    Report,
+    ReadinessVerdict,
     Situation,
     Target,
-    Verdict,
 )
 from quorate.agents.sentinel.observe import plans
-from quorate.agents.sentinel.observe.listeners import Listener, read_listeners
+from quorate.agents.sentinel.observe.listeners import HttpListener, read_listeners
 from quorate.agents.sentinel.observe.plans import Planner, http_requests
 from quorate.lib.probes.haproxy import ask
 from quorate.lib.probes.tcp import HealthCheckError
@@ -67,7 +68,7 @@ class Proxy:
         (directory / "haproxy.cfg").write_text(text.replace("global", "global\n    ssl-load-extra-files key"))
         self.process = subprocess.Popen([HAPROXY, "-q", "-db", "-f", directory / "haproxy.cfg"])
         until(Path(self.socket).exists, 20)
-        self.listener = Listener("api", (ADDRESS, self.port))
+        self.listener = HttpListener("api", (ADDRESS, self.port))
 
     def fail_on(self, address: str) -> None:
         assert not ask(RealHost(), self.socket, f"add acl {self.directory}/broken {address}", Deadline(time, 10))
@@ -85,10 +86,26 @@ def proxy(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Proxy]:
 
 def test_only_named_listeners_are_tested_with_and_without_tls(proxy: Proxy) -> None:
     listeners = read_listeners(RealHost(), proxy.socket, Deadline(time, 10))
-    assert listeners == [proxy.listener, Listener("api", ("127.0.0.11", proxy.port), has_tls=True)]
+    assert listeners == [proxy.listener, HttpListener("api", ("127.0.0.11", proxy.port), has_tls=True)]
     for listener in listeners:
         with http_requests(RealHost(), listener, "", scale=50) as send:
             send(Deadline(time, 10))
+
+
+def test_only_the_first_request_makes_a_full_handshake(proxy: Proxy, monkeypatch: pytest.MonkeyPatch) -> None:
+    resumed = []
+    handshake = ssl.SSLObject.do_handshake
+
+    def record(channel: ssl.SSLObject) -> None:
+        handshake(channel)
+        resumed.append(channel.session_reused)
+
+    monkeypatch.setattr(ssl.SSLObject, "do_handshake", record)
+    monkeypatch.setattr(plans, "HTTP_INTERVAL", 0.0)
+    with http_requests(RealHost(), HttpListener("api", ("127.0.0.11", proxy.port), has_tls=True), "", scale=50) as send:
+        for _ in range(3):
+            send(Deadline(time, 10))
+    assert resumed == [False, True, True]
 
 
 def test_proxy_without_a_server_fails_the_next_request_that_is_due(
@@ -108,7 +125,7 @@ def test_proxy_without_a_server_fails_the_next_request_that_is_due(
 
 def test_connection_that_only_the_kernel_accepts_is_no_answer() -> None:
     with socket.create_server(("127.0.0.1", 0)) as hung:
-        requests = http_requests(RealHost(), Listener("api", hung.getsockname()), "", scale=50)
+        requests = http_requests(RealHost(), HttpListener("api", hung.getsockname()), "", scale=50)
         with requests as send, pytest.raises(HealthCheckError) as caught:
             send(Deadline(time, 0.05))
     assert caught.value.timed_out
@@ -118,7 +135,9 @@ def test_connection_that_only_the_kernel_accepts_is_no_answer() -> None:
 def test_cache_gets_fill_a_packet_in_both_directions() -> None:
     with socket.create_server(("127.0.0.1", 0)) as free:
         endpoint = free.getsockname()
-    with subprocess.Popen(["memcached", "-u", "nobody", "-l", endpoint[0], "-p", str(endpoint[1])]) as memcached:
+    # A thread counts an answer after sending it, so a second thread could report the statistics before that.
+    command = ["memcached", "--threads=1", "-u", "nobody", "-l", endpoint[0], "-p", str(endpoint[1])]
+    with subprocess.Popen(command) as memcached:
         try:
             until(lambda: is_listening(endpoint), 20)
             with plans.cache_gets(RealHost(), endpoint, Deadline(time, 10)) as send:
@@ -144,8 +163,10 @@ class OneProbe(Engine):
 
 
 def report(state: str = READY) -> NodeReport:
-    database = Report("galera", Verdict(state), member=Member(nodes=("n1", "n2"), since=0.0))
-    return NodeReport(instances={"db": database, "api": Report("keystone", Verdict(state), port=5000, scheme="http")})
+    database = InstanceReport("galera", ReadinessVerdict(state), member=Member(nodes=("n1", "n2"), since=0.0))
+    return NodeReport(
+        instances={"db": database, "api": InstanceReport("keystone", ReadinessVerdict(state), port=5000, scheme="http")}
+    )
 
 
 @pytest.mark.parametrize(

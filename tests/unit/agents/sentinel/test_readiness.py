@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
 
 from quorate.agents.sentinel.decide.readiness import MAX_RETURN_AFTER, Tracker, outage
-from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, Report, Verdict
+from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, InstanceReport, ReadinessVerdict
 
 # The simulation counts in tenths of a second.
 INTERVAL = 10
@@ -24,16 +24,16 @@ CAUSES = st.sampled_from(["error", "lock"])
 NODES = st.integers(0, 2)
 SPANS = st.integers(1, 5) | st.integers(1, 70)
 
-GOOD = Verdict(READY)
-BAD = Verdict(NOT_READY, "timed out")
+GOOD = ReadinessVerdict(READY)
+BAD = ReadinessVerdict(NOT_READY, "timed out")
 
 
 @dataclass
 class Check:
     started: int
-    peers: list[Report]
+    peers: list[InstanceReport]
     ended: int = 0
-    verdict: Verdict = GOOD
+    verdict: ReadinessVerdict = GOOD
     # The number of the shared fault that it met, or 0 for its node's own fault.
     cause: int = 0
 
@@ -116,7 +116,7 @@ class ThreeNodes(RuleBasedStateMachine):
                 node.running = Check(self.now, self.reports_for(node))
             return
         if node.unverified:
-            check.verdict = Verdict(UNKNOWN)
+            check.verdict = ReadinessVerdict(UNKNOWN)
         elif cause == "lock" and self.now < check.started + TIMEOUT:
             return
         elif cause:
@@ -124,9 +124,12 @@ class ThreeNodes(RuleBasedStateMachine):
             check.cause = 0 if node.fault else self.shared_faults
         self.finish(node, check)
 
-    def reports_for(self, node: Node) -> list[Report]:
+    def reports_for(self, node: Node) -> list[InstanceReport]:
         trackers = [peer.tracker for peer in self.nodes if peer is not node]
-        return [Report("galera", each.verdict, withdrawn=each.withdrawn, ready_at=each.ready_at) for each in trackers]
+        return [
+            InstanceReport("galera", each.verdict, withdrawn=each.withdrawn, ready_at=each.ready_at)
+            for each in trackers
+        ]
 
     def finish(self, node: Node, check: Check) -> None:
         check.ended = self.now
@@ -163,9 +166,9 @@ def test_shared_fault_of_any_length_moves_nothing(cause: str, phases: tuple[int,
         assert [node.tracker.withdrawn for node in cluster.nodes] == [False] * 3
 
 
-def run(tracker: Tracker, verdict: Verdict, at: float) -> bool:
+def run(tracker: Tracker, verdict: ReadinessVerdict, at: float) -> bool:
     """Record a check next to a peer that has just succeeded, and return whether the instance is withdrawn."""
-    peers = [Report("galera", GOOD, ready_at=at - 0.01)]
+    peers = [InstanceReport("galera", GOOD, ready_at=at - 0.01)]
     tracker.record(verdict, started=at, ended=at, peers=peers)
     return tracker.withdrawn
 
@@ -195,15 +198,15 @@ def test_cause_that_follows_the_clients_moves_them_ever_more_rarely() -> None:
 def test_last_member_to_leave_a_shared_stall_gets_time_to_catch_up() -> None:
     """Regression: the server that ran a long DDL statement lost that session when a peer finished first."""
     tracker = Tracker()
-    stalled = [Report("galera", BAD)]
+    stalled = [InstanceReport("galera", BAD)]
     for second in range(41):
         tracker.record(BAD, started=second, ended=second, peers=stalled)
     assert [run(tracker, BAD, at) for at in (41, 49, 50)] == [False, False, True]
 
 
 def test_outage_needs_a_service_that_is_ready_nowhere() -> None:
-    api = Report("nova-api", Verdict(NOT_READY))
-    locked = Report("galera", Verdict(NOT_READY))
-    assert outage("nova-api", [api, locked], [Report("galera")]) == "galera"
-    assert outage("nova-api", [api, locked], [Report("galera", Verdict(READY))]) == ""
+    api = InstanceReport("nova-api", ReadinessVerdict(NOT_READY))
+    locked = InstanceReport("galera", ReadinessVerdict(NOT_READY))
+    assert outage("nova-api", [api, locked], [InstanceReport("galera")]) == "galera"
+    assert outage("nova-api", [api, locked], [InstanceReport("galera", ReadinessVerdict(READY))]) == ""
     assert outage("nova-api", [api], [api]) == "nova-api"

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from quorate.agents.common.engine import Request
-from quorate.agents.sentinel.decide.reports import Step, Target
+from quorate.agents.sentinel.decide.reports import EscalationStep, Target
 from tests.support.simulated_sentinels import TICK, Site
 
 RECORDINGS = Path(__file__).with_name("recordings")
@@ -49,4 +49,4 @@ def replay(name: str) -> Site:
 )
 def test_only_the_sick_members_are_cut_off(name: str, removed: set[tuple[str, str]]) -> None:
     site = replay(name)
-    assert {(node, service) for _, node, service in site.steps(Step.CUT_OFF, Step.EVICT)} == removed
+    assert {(node, service) for _, node, service in site.steps(EscalationStep.CUT_OFF, EscalationStep.EVICT)} == removed

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
-from quorate.agents.sentinel.act.reporter import CIB_SYNC_DELAY, Outcome, Reporter
+from quorate.agents.sentinel.act.reporter import CIB_SYNC_DELAY, IncidentOutcome, Reporter
 from quorate.agents.sentinel.decide.state_machine import Incident, ProcessKey
 from quorate.lib.system.host import RealHost, Result
 from tests.support.calling import RecordingLog
@@ -53,7 +53,7 @@ class Harness:
     def __init__(self, text: str, *, is_current: bool = True, needs_delay: bool = False) -> None:
         self.cluster = FakeCluster(text)
         self.log = RecordingLog()
-        self.outcomes: list[Outcome] = []
+        self.outcomes: list[IncidentOutcome] = []
         self.reporter = Reporter(
             self.cluster,  # type: ignore[arg-type]
             RealHost().clock,

@@ -7,7 +7,14 @@ import math
 import pytest
 
 from quorate.agents.common.engine import Confirmation, Request
-from quorate.agents.sentinel.decide.reports import NOT_READY, WHOLE_NODE, Lateness, Step, Target, Verdict
+from quorate.agents.sentinel.decide.reports import (
+    NOT_READY,
+    WHOLE_NODE,
+    EscalationStep,
+    Lateness,
+    ReadinessVerdict,
+    Target,
+)
 from quorate.agents.sentinel.decide.rule import WINDOW, Window
 from tests.support.simulated_sentinels import CLUSTERS, QUICK, TICK, Site, hang, heal, holds_up, unanswered
 
@@ -31,22 +38,22 @@ def test_window_adds_up_the_late_samples_and_forgets_them() -> None:
 def test_hung_node_is_withdrawn_within_two_seconds_and_cut_off_within_four(site: Site) -> None:
     hang(site, "n3")
     site.run(12)
-    assert site.first(Step.WITHDRAW, "n3", WHOLE_NODE) <= 2
-    assert all(2.5 < site.first(Step.CUT_OFF, "n3", service) <= 3.5 for service in CLUSTERS)
+    assert site.first(EscalationStep.WITHDRAW, "n3", WHOLE_NODE) <= 2
+    assert all(2.5 < site.first(EscalationStep.CUT_OFF, "n3", service) <= 3.5 for service in CLUSTERS)
     assert {node for _, node, _ in site.steps()} == {"n3"}
-    assert not site.steps(Step.EVICT)
+    assert not site.steps(EscalationStep.EVICT)
 
 
 def test_one_parameter_scales_the_times() -> None:
     site = Site(scale=3)
     hang(site, "n3")
     site.run(15)
-    assert 3.75 <= site.first(Step.WITHDRAW, "n3", WHOLE_NODE) <= 3 * 1.75
-    assert 8.25 <= site.first(Step.CUT_OFF, "n3", "galera") <= 3 * 3.25
+    assert 3.75 <= site.first(EscalationStep.WITHDRAW, "n3", WHOLE_NODE) <= 3 * 1.75
+    assert 8.25 <= site.first(EscalationStep.CUT_OFF, "n3", "galera") <= 3 * 3.25
 
 
-@pytest.mark.parametrize(("seconds", "steps"), [(1, set()), (2.5, {Step.WITHDRAW})])
-def test_short_pause_removes_no_member(site: Site, seconds: float, steps: set[Step]) -> None:
+@pytest.mark.parametrize(("seconds", "steps"), [(1, set()), (2.5, {EscalationStep.WITHDRAW})])
+def test_short_pause_removes_no_member(site: Site, seconds: float, steps: set[EscalationStep]) -> None:
     hang(site, "n3")
     site.run(seconds)
     heal(site)
@@ -61,20 +68,20 @@ def test_pulses_add_up(site: Site) -> None:
         site.run(1.25)
         heal(site)
         site.run(1.5)
-    assert site.steps(Step.CUT_OFF) == {(Step.CUT_OFF, "n3", "galera")}
+    assert site.steps(EscalationStep.CUT_OFF) == {(EscalationStep.CUT_OFF, "n3", "galera")}
 
 
 def test_blocked_applier_is_cut_off_although_its_sentinel_is_silent(site: Site) -> None:
     site.silent.add("n3")
     site.faults = [unanswered(site, "n3", "galera", request=Request.CAUSAL_READ), holds_up(site, "n3", "galera")]
     site.run(5)
-    assert site.steps() == {(Step.WITHDRAW, "n3", "galera"), (Step.CUT_OFF, "n3", "galera")}
+    assert site.steps() == {(EscalationStep.WITHDRAW, "n3", "galera"), (EscalationStep.CUT_OFF, "n3", "galera")}
 
 
 def test_member_that_is_late_but_delays_no_other_is_only_withdrawn(site: Site) -> None:
     site.faults = [unanswered(site, "n3", "galera", request=Request.CAUSAL_READ)]
     site.run(15)
-    assert site.steps() == {(Step.WITHDRAW, "n3", "galera")}
+    assert site.steps() == {(EscalationStep.WITHDRAW, "n3", "galera")}
 
 
 def test_slow_check_of_one_other_member_is_no_harm(site: Site) -> None:
@@ -83,7 +90,7 @@ def test_slow_check_of_one_other_member_is_no_harm(site: Site) -> None:
     site.run(5)
     site.faults.append(lambda _, target: 1.0 if target == Target("n1", "galera", Request.OWN_CHECK) else None)
     site.run(2)
-    assert site.steps() == {(Step.WITHDRAW, "n3", "galera")}
+    assert site.steps() == {(EscalationStep.WITHDRAW, "n3", "galera")}
 
 
 def test_silent_sentinel_is_no_evidence(site: Site) -> None:
@@ -120,7 +127,7 @@ def test_retransmissions_name_the_member_whose_links_delay_all_commits(site: Sit
 
     site.faults = [lossy, holds_up(site, "n3", "galera")]
     site.run(4)
-    assert site.steps(Step.CUT_OFF) == {(Step.CUT_OFF, "n3", "galera")}
+    assert site.steps(EscalationStep.CUT_OFF) == {(EscalationStep.CUT_OFF, "n3", "galera")}
 
 
 def test_node_that_cannot_use_its_peers_is_withdrawn_but_never_removed(site: Site) -> None:
@@ -128,15 +135,15 @@ def test_node_that_cannot_use_its_peers_is_withdrawn_but_never_removed(site: Sit
         lambda observer, target: 5.0 if observer == "n3" and target[1:3] == ("galera", Request.PLAIN) else None
     ]
     site.run(15)
-    assert site.steps() == {(Step.WITHDRAW, "n3", WHOLE_NODE)}
+    assert site.steps() == {(EscalationStep.WITHDRAW, "n3", WHOLE_NODE)}
     assert not site.sentinels["n1"].judgement.useless[0]
 
 
 def test_node_whose_proxy_hangs_is_withdrawn_with_all_its_services(site: Site) -> None:
     site.faults = [unanswered(site, "n3", "haproxy", request=Request.OWN_CHECK)]
     site.run(15)
-    assert site.steps() == {(Step.WITHDRAW, "n3", WHOLE_NODE)}
-    assert site.first(Step.WITHDRAW, "n3", WHOLE_NODE) <= 3
+    assert site.steps() == {(EscalationStep.WITHDRAW, "n3", WHOLE_NODE)}
+    assert site.first(EscalationStep.WITHDRAW, "n3", WHOLE_NODE) <= 3
 
 
 def test_node_stays_withdrawn_while_any_of_its_services_is_late(site: Site) -> None:
@@ -168,8 +175,8 @@ def test_stalled_disk_costs_a_broker_only_if_clients_wait(site: Site, clients_wa
     site.confirmations["n1", "rabbitmq"] = Confirmation(is_current=True, clients_wait=clients_wait)
     site.faults = [unanswered(site, "n3", "rabbitmq", request=Request.OWN_CHECK)]
     site.run(10)
-    assert site.first(Step.WITHDRAW, "n3", "rabbitmq") <= 3
-    assert bool(site.steps(Step.CUT_OFF)) == clients_wait
+    assert site.first(EscalationStep.WITHDRAW, "n3", "rabbitmq") <= 3
+    assert bool(site.steps(EscalationStep.CUT_OFF)) == clients_wait
 
 
 @pytest.mark.parametrize(("delay", "is_withdrawn"), [(0.5, False), (1.0, True)])
@@ -177,7 +184,7 @@ def test_own_check_names_a_member_only_if_it_is_far_too_slow(site: Site, delay: 
     own_check = ("n3", "galera", Request.OWN_CHECK)
     site.faults = [lambda observer, target: delay if observer == "n3" and target[:3] == own_check else None]
     site.run(10)
-    assert bool(site.steps(Step.WITHDRAW)) == is_withdrawn
+    assert bool(site.steps(EscalationStep.WITHDRAW)) == is_withdrawn
 
 
 @pytest.mark.parametrize("database_waits", [False, True])
@@ -186,11 +193,11 @@ def test_late_api_is_not_withdrawn_while_the_database_waits(site: Site, database
     if database_waits:
         site.faults += [unanswered(site, node, "galera", request=Request.OWN_CHECK) for node in site.nodes]
     site.run(4)
-    assert bool(site.steps(Step.WITHDRAW)) != database_waits
+    assert bool(site.steps(EscalationStep.WITHDRAW)) != database_waits
 
 
 @pytest.mark.parametrize(("delay", "alone"), [(0.5, 0.0), (1.0, 0.25)])
-def test_short_wait_for_a_cpu_does_not_stand_out(delay: float, alone: float) -> None:
+def test_short_wait_for_a_cpu_is_no_outlier(delay: float, alone: float) -> None:
     target = Target("n1", "ndb-data", Request.CPU_TIME)
     assert Window().add(0.0, 0.25, {target: delay})[target] == Lateness(0.25, True, alone)
 
@@ -201,15 +208,17 @@ def test_slow_leader_of_quorum_queues_does_harm_although_no_check_waits(site: Si
     assert not site.events, "any mirror can delay a queue"
     site.faults.append(unanswered(site, "n3", "rabbitmq"))
     site.run(4)
-    assert site.steps(Step.CUT_OFF) == {(Step.CUT_OFF, "n3", "rabbitmq")}
+    assert site.steps(EscalationStep.CUT_OFF) == {(EscalationStep.CUT_OFF, "n3", "rabbitmq")}
 
 
 def test_broken_member_is_cut_off_at_once_unless_most_are_broken() -> None:
-    for broken, expected in ((["n3"], {(Step.CUT_OFF, "n3", "rabbitmq")}), (["n2", "n3"], set())):
+    for broken, expected in ((["n3"], {(EscalationStep.CUT_OFF, "n3", "rabbitmq")}), (["n2", "n3"], set())):
         site = Site()
-        site.verdicts = {(node, "rabbitmq"): Verdict(NOT_READY, "Lost bindings", is_broken=True) for node in broken}
+        site.verdicts = {
+            (node, "rabbitmq"): ReadinessVerdict(NOT_READY, "Lost bindings", is_broken=True) for node in broken
+        }
         site.run(1)
-        assert site.steps(Step.CUT_OFF) == expected
+        assert site.steps(EscalationStep.CUT_OFF) == expected
 
 
 @pytest.mark.parametrize(("backend_delay", "expected"), [(QUICK, f"address {ADDRESS}"), (5.0, None)])
@@ -221,4 +230,4 @@ def test_address_is_blamed_only_if_the_instances_behind_it_answer(backend_delay:
         for witness in ("n1", "n2"):
             delays[witness][Target("n3", "keystone", address=ADDRESS)] = math.inf
         site.step(delays)
-    assert site.steps() == ({(Step.WITHDRAW, "n3", expected)} if expected else set())
+    assert site.steps() == ({(EscalationStep.WITHDRAW, "n3", expected)} if expected else set())

@@ -14,7 +14,7 @@ from quorate.agents.sentinel.server import (
     CLIENT_TIMEOUT,
     MAX_CLIENTS,
     MAX_REQUEST_SIZE,
-    Server,
+    PolledServer,
     SocketInUseError,
     has_http_headers,
     has_line,
@@ -31,7 +31,7 @@ class Harness:
         self.poll = select.poll()
         self.requests: list[bytes] = []
         self.response = b"ok\n"
-        self.server = Server(self.poll, listener, has_line, self.respond)
+        self.server = PolledServer(self.poll, listener, has_line, self.respond)
 
     def respond(self, request: bytes) -> bytes:
         self.requests.append(request)

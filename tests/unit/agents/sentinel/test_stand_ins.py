@@ -7,7 +7,15 @@ from dataclasses import replace
 import pytest
 
 from quorate.agents.sentinel.decide import stand_ins
-from quorate.agents.sentinel.decide.reports import NOT_READY, READY, NodeReport, Report, Situation, StandIn, Verdict
+from quorate.agents.sentinel.decide.reports import (
+    NOT_READY,
+    READY,
+    InstanceReport,
+    NodeReport,
+    ReadinessVerdict,
+    Situation,
+    StandIn,
+)
 
 IP = "192.0.2.10"
 
@@ -41,7 +49,7 @@ class Election:
         self.withdrawn = {"n3"}
 
     def set_proxy(self, node: str, state: str) -> None:
-        self.reports.change(node, instances={"haproxy": Report("haproxy", Verdict(state))})
+        self.reports.change(node, instances={"haproxy": InstanceReport("haproxy", ReadinessVerdict(state))})
 
     def run(self, now: float = 0.0, unreachable: tuple[str, ...] = ()) -> list[str]:
         """Return the nodes that stand in after two rounds. There is never more than one."""

@@ -18,13 +18,13 @@ from quorate.agents.network.dns_alias import DnsAlias
 from quorate.agents.network.haproxy import Haproxy
 from quorate.agents.sentinel import traffic_loop
 from quorate.agents.sentinel.decide import majority, readiness, rule
-from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, Step
+from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, EscalationStep
 from quorate.agents.sentinel.instances import Instances
 from quorate.agents.sentinel.observe import configuration, exchange, readiness_checks
 from quorate.agents.sentinel.options import parse_options
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.agents.sentinel.traffic_loop import TrafficLoop
-from quorate.lib.ocf.agent import Agent, Context
+from quorate.lib.ocf.agent import ActionContext, Agent
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Parameter
 from quorate.lib.ocf.params import Params
@@ -124,7 +124,7 @@ class Node:
             readiness_interval = 0.05
             ignores_empty_connections = True
 
-            def __init__(self, context: Context, params: Params) -> None:
+            def __init__(self, context: ActionContext, params: Params) -> None:
                 super().__init__(context, params)
                 self.processes.cut_off = node.count_cut_off
 
@@ -312,7 +312,7 @@ def test_three_sentinels_cut_off_a_sick_member_and_readmit_it_after_a_cleanup(tm
         assert [node.loop.ban_state("small").split()[0] for node in site.nodes] == ["banned", "ok", "ok"]
         site.until(lambda: all(node.loop.document()["decisions"] for node in site.nodes))
         (decision,) = site.n2.loop.document()["decisions"]
-        assert (decision["node"], decision["step"], decision["is_open"]) == ("n1", Step.CUT_OFF, True)
+        assert (decision["node"], decision["step"], decision["is_open"]) == ("n1", EscalationStep.CUT_OFF, True)
 
         site.n1.error = None
         site.n1.instances.forget("db")
@@ -325,7 +325,7 @@ def test_three_sentinels_cut_off_a_sick_member_and_readmit_it_after_a_cleanup(tm
 def test_report_only_withdraws_a_sick_member_and_does_not_stop_it(tmp_path: Path) -> None:
     def is_reported(node: Node) -> bool:
         findings = node.loop.document()["findings"]
-        return any(each["step"] == Step.CUT_OFF and "sick_nodes" in each["obstacle"] for each in findings)
+        return any(each["step"] == EscalationStep.CUT_OFF and "sick_nodes" in each["obstacle"] for each in findings)
 
     with closing(Site(tmp_path, THREE_PEERS, "--report-only", record=MEMBER)) as site:
         site.n1.error = LocalFault("broken")

@@ -17,8 +17,8 @@ from quorate.agents.common.sql_monitor import load_pymysql
 from quorate.agents.galera.client import GaleraClient
 from quorate.agents.galera.datadir import Datadir
 from quorate.agents.galera.state import GaleraStore
-from quorate.lib.ocf.agent import Context
-from quorate.lib.ocf.log import Log
+from quorate.lib.ocf import Log
+from quorate.lib.ocf.agent import ActionContext
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import OcfError
 from quorate.lib.system.deadline import Deadline
@@ -43,14 +43,14 @@ def report_crash(store: GaleraStore, datadir: Datadir, log: Log) -> None:
 def confirm_eviction(store: GaleraStore, running: Iterable[str], suspect_timeout: float) -> bool:
     """Return whether this node may rejoin, and if so delete its crash record.
 
-    It may once all *running* peers have evicted its crashed server, or Galera must have timed it out.
-    *suspect_timeout* is in seconds, with 0 for Galera's default.
+    The node may rejoin once all *running* peers have evicted its crashed server, or once Galera's suspect timeout has
+    certainly passed. *suspect_timeout* is in seconds, with 0 for Galera's default.
     """
     crash = store.last_crash()
     if crash is None:
         return True
     age, member = crash
-    # A negative age means that the record predates a reboot.
+    # A negative age means that the crash was recorded before a reboot.
     if 0 <= age < (suspect_timeout or GALERA_DEFAULT_SUSPECT_TIMEOUT) + VIEW_CHANGE_TIMEOUT:
         evicted = store.evicted_members()
         if not member or any(member not in evicted.get(name, ()) for name in running):
@@ -62,7 +62,7 @@ def confirm_eviction(store: GaleraStore, running: Iterable[str], suspect_timeout
 class Evictor:
     """Evicts members on a surviving node. The handlers of the clone notifications log their errors."""
 
-    def __init__(self, context: Context, store: GaleraStore, datadir: Datadir, client: GaleraClient) -> None:
+    def __init__(self, context: ActionContext, store: GaleraStore, datadir: Datadir, client: GaleraClient) -> None:
         self._clock = context.host.clock
         self._log = context.log
         self._store = store
@@ -85,7 +85,8 @@ class Evictor:
     def before_peer_starts(self) -> None:
         """Clear the evict list, if any server has crashed.
 
-        Members share their evict lists. While one has an entry, a join takes 6 s and blocks commits (Galera 26.4.23).
+        Members share their evict lists. While any list has an entry, a join takes 6 s and blocks commits (Galera
+        26.4.23).
         """
         try:
             if self._store.crashed_members():
@@ -97,7 +98,8 @@ class Evictor:
         """Evict *gone* (``{node: member UUID}``). Return whether they are all out of the view. Raises OSError."""
         members = self._datadir.members()
         in_view = {node: member for node, member in gone.items() if member in members}
-        # Evicting half or more would leave a minority primary, although the others may have committed more.
+        # Never evict half or more of the members. The remaining minority would stay primary, although the evicted
+        # members may have committed more transactions.
         if not members or 2 * len(in_view) >= len(members):
             return False
         deadline = self._view_change_deadline()
@@ -111,7 +113,7 @@ class Evictor:
             if deadline.passed():
                 return False
             self._clock.sleep(POLL_INTERVAL)
-        # Every survivor runs this, so another one may have evicted them first.
+        # Every surviving node runs this method, so another node may have evicted these members first.
         if in_view:
             self._log.info(f"Evicted the server on {', '.join(in_view)}")
         self.clear_evict_list()
@@ -123,6 +125,7 @@ class Evictor:
             self._client.evict("", self._view_change_deadline())
 
     def _view_change_deadline(self) -> Deadline:
-        # On a busy host, the import would use up much of this time.
+        # Import PyMySQL before the deadline begins. On a busy host, the import would use up much of
+        # VIEW_CHANGE_TIMEOUT.
         load_pymysql()
         return Deadline(self._clock, VIEW_CHANGE_TIMEOUT)

@@ -1,4 +1,8 @@
-"""What each resource has added to the packet filter. The depth-0 monitor loads this module."""
+"""The record of the ports that each resource has added to the packet filter.
+
+The depth-0 monitor loads this module. The module is outside :mod:`.packet_filter`, so that the monitor need not import
+that package.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +12,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from quorate.lib.system.host import Files
 
-TABLE = "quorate_filter"
+# The trailing space keeps a saved firewall from referring to this table. See packet_filter/holder.py.
+TABLE = "quorate_filter "
 
 FILTER_RECORD = StateFile(
     "{run}/{id}.packet-filter",
@@ -22,9 +27,9 @@ class Record:
     """The content of FILTER_RECORD.
 
     Attributes:
-        peers: The parameter of that name.
+        peers: The value of the resource's parameter ``peers``.
         inputs: Everything from which the guards were derived, or "" if they must be loaded again.
-        guards: A JSON list of :class:`.rules.PortGuard`.
+        guards: A JSON list of :class:`.packet_filter.rules.PortGuard`.
     """
 
     __slots__ = ("guards", "inputs", "peers")
