@@ -43,7 +43,7 @@ def status(
     nodes that you name are. The rest are judged by their sentinels, Pacemaker's state, their node attributes and a
     connection to their ports. All need the node package.
 
-    An instance gets the expensive checks only if its sentinel or its monitor does not show that it works.
+    Wherever a sentinel runs, its results replace the expensive checks. --full runs all checks.
 
     Exits like a monitoring plugin: 0 OK, 1 WARNING (an instance or node is not usable, or something will run out),
     2 CRITICAL (a resource has no usable instance, clients wait for a sick node or cannot reach an address, or there is

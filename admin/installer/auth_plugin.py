@@ -5,7 +5,8 @@ no option to change that. The endpoint is one floating address, so the APIs on a
 See https://docs.openstack.org/keystoneauth/latest/authentication-plugins.html#creating-authentication-plugins.
 
 keystonemiddleware also authenticates what it reads from memcached, but only after the client library has unpickled
-any value whose flags ask for that. It stores no such value, and has no option to refuse one. So the plugin does that.
+any value whose flags ask for that. The middleware stores no pickles, but has no option to refuse them. So this plugin
+refuses pickles.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ class Password(identity.Password):
 
 
 class PasswordLoader(generic.Password):
-    """Has the options of ``password``."""
+    """The loader of ``quorate_password``, which has the same options as keystoneauth's plugin ``password``."""
 
     @property
     def plugin_class(self) -> type[Password]:
@@ -52,7 +53,7 @@ def _without_pickles(reserve: Callable[[Any], AbstractContextManager[Any]]) -> C
     @contextmanager
     def reserve_safely(pool: Any) -> Iterator[Any]:
         with reserve(pool) as client:
-            # The client takes the error for a miss.
+            # The memcached client treats this error as a cache miss.
             client.unpickler = _refuse_pickle
             yield client
 
@@ -60,7 +61,11 @@ def _without_pickles(reserve: Callable[[Any], AbstractContextManager[Any]]) -> C
 
 
 def _protect_token_cache() -> None:
-    """The middleware imports its cache before it creates its login. The service's other caches are not affected."""
+    """Make keystonemiddleware's token cache refuse pickles.
+
+    The middleware imports its cache module before it loads this plugin's login. The service's other caches are not
+    affected.
+    """
     if cache := sys.modules.get("keystonemiddleware.auth_token._cache"):
         for pool in (cache._CachePool, cache._MemcacheClientPool):
             pool.reserve = _without_pickles(pool.reserve)

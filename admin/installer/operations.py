@@ -91,7 +91,7 @@ def _changing(root: Path) -> Iterator[None]:
     lock = None
     try:
         root.mkdir(parents=True, exist_ok=True)
-        # Any user could lock "/", and so block upgrades.
+        # The lock is a file in /run that only root can open. Any user could lock "/", and so block upgrades.
         lock = os.open("/run/quorate-installer.lock", os.O_CREAT, 0o600) if root == _LIVE else os.open(root, 0)
         fcntl.flock(lock, fcntl.LOCK_EX)
         yield

@@ -39,7 +39,7 @@ def write_tree(directory: Path, files: Files, *, durable: bool = False) -> None:
     for name, (content, mode) in files.items():
         path = directory / name
         path.parent.mkdir(parents=True, exist_ok=True)
-        # Pacemaker does not list hidden files as agents.
+        # The temporary file is hidden, because Pacemaker does not list hidden files as agents.
         temporary = path.with_name(f".{path.name}.new")
         temporary.unlink(missing_ok=True)
         try:

@@ -6,7 +6,6 @@ import argparse
 from collections.abc import Sequence
 
 from quorate.lib.cluster.remote import LocalRemote, Remote
-from quorate.lib.cluster.ssh import SshRemote
 from quorate.lib.errors import Problem
 
 HOST_HELP = "Reach this node over ssh, as root or with sudo. Can be repeated. The default is this machine."
@@ -25,6 +24,9 @@ def connect(hosts: Sequence[str], ssh: str) -> Remote:
     Raises as SshRemote does, and Problem for an *ssh* command without hosts: an operator who means another cluster
     must not change this machine's.
     """
+    # Each node runs quorate-status --observe for every status, and that process needs no ssh.
+    from quorate.lib.cluster.ssh import SshRemote  # noqa: PLC0415
+
     if not hosts and ssh != "ssh":
         raise Problem("--ssh needs --host; without both, the command runs on this machine")
     return SshRemote(hosts, ssh) if hosts else LocalRemote()

@@ -92,7 +92,7 @@ def clean_up(
         on_wait: Called once for each operation that delays the cleanup.
 
     Raises:
-        OcfError: A command has failed, or the time is up. In the second case, nothing was changed.
+        OcfError: A command has failed, or *timeout* has passed. After a timeout, nothing was changed.
     """
     deadline = Deadline(host.clock, timeout)
     start_deadline = Deadline(host.clock, start_wait)
@@ -107,7 +107,7 @@ def clean_up(
     while True:
         pending = _affected_operations(host, resource, node)
         busy = [operation for operation in pending if delays_cleanup(operation)]
-        # One reading is not enough: it may fall between the end of a start and the record of its first monitor.
+        # Read the CIB twice. A single read may fall between the end of a start and the record of its first monitor.
         if was_quiet and not busy:
             break
         was_quiet = not busy

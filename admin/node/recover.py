@@ -29,7 +29,7 @@ from quorate.agents.common.recovery import (
     Approval,
     Condition,
     DataState,
-    Report,
+    RecoveryReport,
     read_reports,
 )
 from quorate.agents.common.state import STATE_ATTRIBUTE
@@ -39,6 +39,7 @@ from quorate.lib.rc import OcfError
 from quorate.lib.system.attributes import COMMAND_TIMEOUT, ENVIRONMENT
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
+from quorate.lib.table import aligned
 
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
@@ -101,7 +102,7 @@ class Situation:
         self._timeline = running_timeline if self.running else self._survey.timeline
 
     def data(self, node: str) -> DataState:
-        return self.reports.get(node, Report(())).data
+        return self.reports.get(node, RecoveryReport(())).data
 
     def _stopped_nodes(self, *conditions: Condition) -> list[str]:
         return [node for node in self.peers if node not in self.running and self.data(node).condition in conditions]
@@ -135,8 +136,7 @@ class Situation:
             known = node in self._stopped_nodes(Condition.USABLE, Condition.DIVERGED)
             position = f"{data.cluster}:{data.position}".lstrip(":") if known else "-"
             rows.append((node, position, self.describe(node)))
-        node_width, position_width = (max(len(row[column]) for row in rows) for column in (0, 1))
-        return "\n".join(f"{node:<{node_width}}  {at:<{position_width}}  {state}" for node, at, state in rows)
+        return "\n".join(aligned(rows))
 
     def plan_start(self) -> StartPlan:
         """Return the start that keeps the newest available data. Raises Refused."""
@@ -257,21 +257,22 @@ def _await_agents(
     deadline = Deadline(host.clock, timeout)
     retry_deadline = Deadline(host.clock, RETRY_TIMEOUT)
     idle = set(nodes)
-    while not is_done():
+    for _ in deadline.polls(POLL_INTERVAL):
+        if is_done():
+            return True
         if deadline.passed():
-            return False
+            break
         idle -= host.attributes.all(STATE_ATTRIBUTE.name(resource)).keys()
         if retry_deadline.passed():
             for node in sorted(idle):
                 _allow_retry(host, resource, node)
             idle = set(nodes)
             retry_deadline = Deadline(host.clock, RETRY_TIMEOUT)
-        host.clock.sleep(POLL_INTERVAL)
-    return True
+    return False
 
 
 def _allow_retry(host: Host, resource: str, node: str) -> None:
-    """Clean up a stopped instance. The callers wait for its start, and report if there is none."""
+    """Clean up a stopped instance. The caller waits for the start, and reports if it does not happen."""
     with suppress(OcfError):
         clean_up(host, resource, node, QUERY_TIMEOUT, start_wait=0)
 
@@ -323,7 +324,7 @@ def _failed_starts(cib: Element, resource: str) -> dict[str, str]:
 def start_brokers(host: Host, options: argparse.Namespace, peers: Sequence[str], reasons: Mapping[str, str]) -> None:
     """Show the brokers' *peers* with the *reasons* of their failed starts, and start without the offline ones.
 
-    Raises Refused, also if no broker has asked for this: an election that can succeed by itself gives up nothing.
+    Raises Refused, also if no broker has asked for approval. The brokers may then still start without losing data.
     """
     if options.without:
         raise Refused("RabbitMQ can give up only offline nodes. Stop Pacemaker and Corosync there, and omit --without")
@@ -331,10 +332,8 @@ def start_brokers(host: Host, options: argparse.Namespace, peers: Sequence[str],
     online = host.attributes.members()
     absent = tuple(node for node in peers if node not in online)
     states = {**reasons, **dict.fromkeys(absent, "absent"), **dict.fromkeys(running, "running")}
-    width = max(map(len, ("NODE", *peers)))
-    print(f"{'NODE':<{width}}  STATE")
-    for node in peers:
-        print(f"{node:<{width}}  {states.get(node, 'no start has failed')}")
+    rows = [(node, states.get(node, "no start has failed")) for node in peers]
+    print(*aligned([("NODE", "STATE"), *rows]), sep="\n")
     print(flush=True)
     if running or (options.dry_run and not absent):
         print("The cluster is running." if running else "Every node is online, so none has to be given up.")
@@ -438,15 +437,17 @@ def _stop_server(agent: Clustered, timeout: int) -> None:
         print(f"Waiting for Pacemaker to stop {resource} on {node} ...", flush=True)
         argv = ["crm_resource", "--fail", "--resource", resource, "--node", node]
         host.run(argv, timeout=COMMAND_TIMEOUT, env=ENVIRONMENT)
-    deadline = Deadline(host.clock, timeout)
-    while agent.processes.main() or agent.data_users():
-        if deadline.passed():
-            raise Refused(f"A server still uses the data after {timeout} s. Stop it first. The data was not changed")
-        host.clock.sleep(POLL_INTERVAL)
+    for _ in Deadline(host.clock, timeout).polls(POLL_INTERVAL):
+        if not agent.processes.main() and not agent.data_users():
+            return
+    raise Refused(f"A server still uses the data after {timeout} s. Stop it first. The data was not changed")
 
 
 def _remove_data(agent: Clustered, target: str) -> None:
-    """Move the data to *target*, or delete it if that is "". No start succeeds between the first change and the end."""
+    """Move the data to *target*, or delete the data if *target* is "".
+
+    Starts of the resource are blocked before the first file changes.
+    """
     host = agent.host
     resource = agent.context.instance
     replica = _replica(agent)
@@ -462,7 +463,7 @@ def _remove_data(agent: Clustered, target: str) -> None:
 
 
 def _renew_deadline(agent: Clustered) -> None:
-    """An agent's methods share the deadline of one action, which a question or a copy outlasts."""
+    """Give the agent a new deadline, because a prompt or a copy can last longer than one action."""
     agent.deadline = Deadline(agent.host.clock, QUERY_TIMEOUT)
 
 
@@ -490,6 +491,7 @@ def rebuild_node(agent: Clustered, options: argparse.Namespace) -> None:
     host = agent.host
     resource = agent.context.instance
     node = agent.node()
+    agent.require_known_state()
     agent.require_mounted()
     replica = _replica(agent)
     serving = _sources(agent, without_majority=options.without_majority)
@@ -507,10 +509,11 @@ def rebuild_node(agent: Clustered, options: argparse.Namespace) -> None:
         _confirm()
     with rebuild.data_lock(host, resource, options.timeout, "A start or another rebuild is still running. Try again"):
         _stop_server(agent, options.timeout)
-        # The confirmation and the stop may have taken long.
+        # Check the peers again, because the confirmation and the stop may have taken a long time.
         serving = _sources(agent, without_majority=options.without_majority)
         _remove_data(agent, target)
-        # No start can be at work now, so the cleanup cancels nothing. It ends a retry delay and a ban by fail count.
+        # No start is running now, so the cleanup cancels no operation. The cleanup ends a retry delay, and a ban that
+        # the fail count has caused.
         _allow_retry(host, resource, node)
     if not serving or host.attributes.unmanaged_reason(resource, node):
         print(f"{node} is empty now, and joins when Pacemaker starts it beside a running peer.")

@@ -1,4 +1,4 @@
-"""The units and packages that automatic updates must leave alone. The rendered files and the doctor share them."""
+"""The units and packages that automatic updates must leave alone. The renderer and the doctor use these lists."""
 
 from __future__ import annotations
 
@@ -12,16 +12,17 @@ _STACK_PACKAGES = ("corosync", "pacemaker", "pacemaker-remote", "sbd")
 _TOOLS = ("nftables", "python3-pymemcache", "rsync")
 """The agents declare these packages, but their upgrade restarts none of the services."""
 _RELATED_PACKAGES = {
-    # A module's package restarts Apache, and erlang-base restarts the port mapper.
+    # The package of an Apache module restarts Apache, and erlang-base restarts Erlang's port mapper.
     "apache2": "libapache2-mod-",
     "rabbitmq-server": "erlang-",
-    # These have the server's program, which would otherwise change its version at the next recovery.
+    # These packages contain the server binary. After an automatic upgrade, the next recovery would start another
+    # version.
     "mariadb": "mariadb-",
     "quorate-ndb-data": "mysql-cluster-",
     "quorate-ndb-mgmd": "mysql-cluster-",
     "quorate-ndb-sql": "mysql-cluster-",
 }
-"""By unit, the beginning of the names of further packages."""
+"""For each systemd unit, the name prefix of further packages that must not be upgraded automatically."""
 
 
 def protected_units(managed: Iterable[str]) -> list[str]:

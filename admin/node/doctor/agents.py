@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 from quorate.admin.node.doctor.model import Check, Finding, Severity
 from quorate.admin.node.doctor.node import TIMEOUT, Node, Service
-from quorate.lib.ocf.agent import Context
+from quorate.lib.ocf import Log
+from quorate.lib.ocf.agent import ActionContext
 from quorate.lib.ocf.daemon import Daemon
-from quorate.lib.ocf.log import Log
 from quorate.lib.rc import OcfError
 
 
@@ -25,12 +25,15 @@ def _inspect(node: Node) -> Iterator[Finding]:
 
 def _validate(node: Node, service: Service) -> Iterator[Finding]:
     name = service.resource.id
-    context = Context(node.host, _SilentLog(name, {}), instance=name, action="start", timeout=TIMEOUT, node=node.name)
+    context = ActionContext(
+        node.host, _SilentLog(name, {}), instance=name, action="start", timeout=TIMEOUT, node=node.name
+    )
     agent = type(service.agent)(context, service.agent.params)
     try:
         agent.validate()
     except (OcfError, OSError, KeyError) as error:
-        # A stopped service may not be set up yet, and may even lack its account. Its start reports the same error.
+        # A stopped service may not be set up yet, and may even lack its account. The agent reports this error when
+        # Pacemaker starts the service.
         if isinstance(agent, Daemon) and agent.processes.main():
             message = f"{name} is running, but its next start would be refused: {error}"
             yield Finding(name, message, "correct that before the service fails or is restarted", Severity.WARNING)

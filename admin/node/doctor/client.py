@@ -1,6 +1,6 @@
 """The check that the ``openstack`` client can be imported.
 
-It reads the entry points of every installed Python package, so damaged metadata of an unrelated one can crash it.
+The client reads the entry points of every installed Python package, so any package with damaged metadata can crash it.
 See https://github.com/python/cpython/issues/100455.
 """
 
@@ -15,7 +15,7 @@ from quorate.lib.scripts import read_script
 from quorate.lib.system.host import TIMED_OUT
 from quorate.lib.system.systemd import ENVIRONMENT
 
-# stevedore would write its cache of entry points, and an existing cache could hide the fault.
+# Disable stevedore's cache of entry points: the check must not write it, and an existing cache could hide the fault.
 _ENVIRONMENT = {**ENVIRONMENT, "HOME": "/dev/null", "XDG_CACHE_HOME": "/dev/null", "PYTHONDONTWRITEBYTECODE": "1"}
 _LIST_DAMAGED = read_script(__name__, "list_damaged_packages.py")
 

@@ -10,21 +10,24 @@ from quorate.admin.node.doctor.node import Node
 from quorate.lib.system.ownership import all_processes
 
 MAX_SKEW = 1.0
-"""Seconds. NTP achieves milliseconds, so more than this means that it is not working."""
+"""The tolerated clock skew in seconds. NTP achieves milliseconds, so a larger skew means that NTP is not working."""
 _DAEMONS = ("chronyd", "ntpd", "ntp-daemon", "systemd-timesyn", "phc2sys")
 _CONTAINER_MARKERS = ("/run/systemd/container", "/run/.containerenv", "/.dockerenv")
 _FIX = "synchronise all nodes with the same NTP servers, for example with chrony, and check 'chronyc tracking'"
 
 
 def _inspect(node: Node) -> Iterator[Finding]:
-    # A container uses the clock of its host.
+    # A container has no time synchronisation of its own, because it uses the clock of its host.
     in_container = any(map(node.host.files.exists, _CONTAINER_MARKERS))
     if not in_container and not any(process.comm in _DAEMONS for process in all_processes(node.host)):
         yield Finding("ntp", "no time synchronisation daemon is running", _FIX, Severity.WARNING)
 
 
 def _compare(facts: Mapping[str, Any]) -> Iterator[Finding]:
-    """Compare with the median node. *facts* are each node's offset from our clock and its uncertainty, in seconds."""
+    """Compare each node's clock with the median clock.
+
+    *facts* are each node's offset from this machine's clock and the uncertainty of that offset, in seconds.
+    """
     offsets = {node: offset for node, (offset, _) in facts.items()}
     reference = sorted(offsets, key=lambda node: offsets[node])[(len(offsets) - 1) // 2]
     reference_offset, reference_uncertainty = facts[reference]

@@ -22,7 +22,7 @@ from quorate.lib.errors import Problem, Unavailable
 from quorate.lib.system.host import RealHost
 
 DEFAULT_TIMEOUT = 300
-"""Seconds for one node."""
+"""The time limit for checking one node, in seconds."""
 CHECK_NAMES = tuple(check.name for check in CHECKS)
 
 
@@ -67,7 +67,7 @@ def examine(
     if isinstance(remote, LocalRemote):
         if os.geteuid():
             raise Unavailable("checking this node needs root, to read keys and processes; or name nodes with --host")
-        # The code is already here.
+        # This machine has the code installed, so the code need not be sent.
         return Report({node: inspect_here(request(node)) for node in remote.nodes}, _selected(checks))
     sources = {f"quorate/{path}": content.decode() for path, (content, _) in code().items()}
     program = remote_inspection.pack(sources, __name__)

@@ -78,7 +78,8 @@ def _corosync(node: Node) -> Iterator[Finding]:
     text = node.read(COROSYNC_CONF)
     if not text or not node.which("corosync"):
         return
-    # Otherwise the test would write to the running Corosync's log that it is exiting. The line numbers stay.
+    # Turn logging off, or the test would write an exit message to the running Corosync's log. Line numbers are
+    # preserved.
     silent = _COROSYNC_LOGGING.sub(lambda section: "\n" * section[0].count("\n"), text) + _NO_LOGGING
     argv = ["corosync", "-t", "-f", "-c", "/dev/stdin"]
     result = node.host.run(argv, timeout=TIMEOUT, env=_ENVIRONMENT, stdin=silent.encode())
@@ -102,7 +103,7 @@ def _mysql(node: Node, service: Service) -> Iterator[Finding]:
     if node.host.files.exists(OPTION_FILE) and node.host.files.executable(service.get("binary")):
         argv = [service.get("binary"), f"--defaults-file={OPTION_FILE}", "--print-defaults"]
         result = node.host.run(argv, timeout=TIMEOUT, user=service.get("user"), env=_ENVIRONMENT)
-        # Its standard output has the options, which may include a password.
+        # Discard the server's standard output, which lists the options and may include a password.
         yield from _verdict(OPTION_FILE, "MySQL", Result(result.rc, "", result.err))
 
 

@@ -13,7 +13,10 @@ from quorate.agents.common.clustered import Clustered
 SYSTEM_DIRECTORIES = ("/etc", "/run", "/tmp", "/dev/shm", "/var/log", "/var/lib/pacemaker", "/var/lib/corosync")
 """Pacemaker's daemons talk to each other through /dev/shm."""
 SYSTEM_THRESHOLD = 0.95
-"""The used share from which such a directory gets a warning. A data directory has the threshold of the status."""
+"""The fraction of used space in a file system from which a system directory gets a warning.
+
+A data directory has the same threshold as in ``quorate status``.
+"""
 
 
 def _inspect(node: Node) -> Iterator[Finding]:
@@ -25,7 +28,7 @@ def _inspect(node: Node) -> Iterator[Finding]:
 
 
 def _nearest_existing(node: Node, path: str) -> str:
-    """A service creates its directory at its first start."""
+    """Return *path* or its nearest existing parent, because a service creates its directory only at its first start."""
     return next(filter(node.host.files.exists, (path, *map(str, PurePosixPath(path).parents))), "/")
 
 

@@ -43,7 +43,7 @@ _SETTINGS = {
     "innodb_autoinc_lock_mode": Setting("1", ("2",), "parallel appliers can deadlock"),
     "innodb_flush_log_at_trx_commit": Setting("1", ("1", "3"), "a power loss on all nodes loses acknowledged commits"),
     "innodb_doublewrite": Setting("ON", (*_ON, "FAST"), "a power loss can leave corrupt pages"),
-    # https://bugs.launchpad.net/nova/+bug/2116186
+    # Nova's requests fail with snapshot isolation: https://bugs.launchpad.net/nova/+bug/2116186
     "innodb_snapshot_isolation": Setting(
         "OFF", _OFF, "concurrent updates of a row make Nova's requests fail", Severity.WARNING
     ),
@@ -80,7 +80,7 @@ def wrong_settings(options: Mapping[str, str], *, use_defaults: bool) -> dict[st
 
 def _inspect(node: Node) -> Iterator[Finding]:
     for service in node.services("galera"):
-        # The check of packages reports a missing server.
+        # Skip a server that is not installed, which the check `packages` reports.
         if service.is_ours and not node.host.files.executable(service.get("binary")):
             continue
         usage = _usage(node, service)
@@ -89,7 +89,7 @@ def _inspect(node: Node) -> Iterator[Finding]:
             yield Finding("options", f"the server rejects its options: {error}", fix)
             continue
         options = server_options(node.host, service.agent.params, node.deadline())
-        # Another agent may run a server that is not meant to replicate.
+        # Skip a server that has wsrep_on off and does not run under a Galera agent: it is not meant to replicate.
         if not service.resource.agent.endswith(":galera") and options.get("wsrep_on", "OFF").upper() in _OFF:
             continue
         if not options:
@@ -115,7 +115,7 @@ def _inspect(node: Node) -> Iterator[Finding]:
 
 def _usage(node: Node, service: Service) -> Result:
     """Run the server's ``--help --verbose``, which validates the options and lists the resulting values."""
-    # With the real data directory, this would try to lock its files.
+    # Name a data directory that does not exist, because the server would try to lock the files in the real one.
     isolated = ("--datadir=/nonexistent", "--skip-log-error", "--skip-log-bin", "--wsrep-on=OFF")
     argv = [service.get("binary"), "--help", "--verbose", *service.get("options").split(), *isolated]
     return node.host.run(argv, timeout=node.deadline().remaining(), user=service.get("user"), env={})
@@ -164,7 +164,7 @@ def _running_server(node: Node, service: Service, reported: Mapping[str, str]) -
     try:
         variables = GaleraClient(SqlMonitor(node.host, service.agent.params)).variables(_QUERY, node.deadline())
     except HealthCheckError as error:
-        # A crashed server leaves its socket behind.
+        # Ignore a refused connection, because a crashed server leaves its socket behind.
         if not error.refused:
             fix = "run the doctor again when the server accepts the monitor's login"
             yield Finding("server", f"cannot read the running server's settings: {error.detail}", fix, Severity.UNKNOWN)

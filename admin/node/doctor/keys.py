@@ -20,7 +20,7 @@ _HORIZON_KEY = "Horizon's SECRET_KEY"
 _REPOSITORIES = {"fernet_tokens": "fernet-keys", "credential": "credential-keys"}
 _PACEMAKER_KEY = "/etc/pacemaker/authkey"
 _COPY = "copy it from {} with its owner and mode"
-# What a difference causes, and its fix.
+# For each key: what fails if the key differs between the nodes, and how to fix that.
 _EFFECTS = {
     "Corosync's authkey": ("the nodes cannot form a cluster", f"{_COPY}, and restart Corosync"),
     "Pacemaker's authkey": ("the cluster cannot connect to remote nodes", _COPY),
@@ -62,7 +62,7 @@ def _service_keys(node: Node) -> Iterator[Finding]:
         path = f"{service.get('home')}/.erlang.cookie"
         _record(node, "the Erlang cookie", path, _read(files, path).strip())
         if files.exists(path) and files.mode(path) & 0o077:
-            # Not as root: the directory's owner could replace the file with a link.
+            # chmod must not run as root, because the directory's owner could replace the file with a symbolic link.
             fix = f"runuser -u {service.get('user')} -- chmod 400 {path}"
             yield Finding(path, f"other users can access {path}, so Erlang refuses to start", fix)
     for service in node.services("keystone"):
@@ -108,7 +108,8 @@ def _source(name: str, candidates: Sequence[str], facts: Mapping[str, Any]) -> t
     """Return the node whose key *name* the others should get, and the text with which the fix begins.
 
     *candidates* has one node for each version of the key, the most common first. For Keystone's repositories the
-    majority does not count: a rotation begins on one node, and older keys would invalidate what it has issued since.
+    majority does not count: a rotation begins on one node, and older keys would invalidate the tokens that this node
+    has issued since.
     """
     if not name.endswith(tuple(_REPOSITORIES.values())):
         return candidates[0], ""
@@ -134,7 +135,7 @@ def _compare(facts: Mapping[str, Any]) -> Iterator[Finding]:
         if absent:
             states.append(f"is missing on {', '.join(absent)}")
         yield Finding(path, f"{name} in {path} {' and '.join(states)}, so {effect}", reason + fix.format(source))
-    # A node generates these for itself when its service first starts.
+    # A node generates its own Erlang cookie and Horizon key when the service first starts.
     for name in ("the Erlang cookie", _HORIZON_KEY):
         keys = [node_facts[name] for node_facts in facts.values() if name in node_facts]
         if len(keys) > 1 and all(key["digest"] == _ABSENT for key in keys):

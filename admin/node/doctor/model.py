@@ -73,7 +73,8 @@ class Inspection:
 
     source: str
     findings: list[Finding]
-    facts: dict[str, Any] = field(default_factory=dict)
+    # Each check defines the shape of its own facts. Report treats them as untrusted.
+    facts: dict = field(default_factory=dict)  # type: ignore[type-arg]
 
 
 def inspect(node: Node, checks: Iterable[Check]) -> Inspection:
@@ -94,7 +95,10 @@ def inspect(node: Node, checks: Iterable[Check]) -> Inspection:
 
 
 def disagreements(facts: Mapping[str, Mapping[str, str]]) -> Iterator[tuple[str, dict[str, list[str]]]]:
-    """Given ``{node: {name: value}}``, yield each name with several values, and ``{value: nodes}``, majority first."""
+    """Given ``{node: {name: value}}``, yield each name on whose value the nodes disagree.
+
+    Each name comes with ``{value: nodes}``, in which the most common value is first.
+    """
     for name in dict.fromkeys(name for values in facts.values() for name in values):
         groups: dict[str, list[str]] = {}
         for node, values in facts.items():

@@ -10,8 +10,8 @@ from typing import Any
 
 from quorate.admin.node.doctor.model import Check, Finding, Severity
 from quorate.admin.node.doctor.node import TIMEOUT, Node, Service
-from quorate.agents.common.clustered import parse_peers
-from quorate.agents.common.packet_filter.record import Record
+from quorate.agents.common.filter_record import Record
+from quorate.agents.common.parameters import parse_peers
 from quorate.agents.sentinel.act.isolation import LIST_BLOCKS, RULE_LIFETIME, blocks_in_force
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.system import addresses, systemd
@@ -21,7 +21,8 @@ from quorate.lib.system.process import Process, user_ids
 CONNECT_TIMEOUT = 5.0
 EPMD_PORT = 4369
 _PORT_PARAMETERS = ("port", "group_port", "distribution_port", "tls_port", "metrics_port")
-# Ports that tolerate an empty connection. It would abort an SST or IST, and count towards MariaDB's max_connect_errors.
+# Ports that tolerate an empty connection. On other ports, it would abort an SST or IST, or count towards MariaDB's
+# max_connect_errors.
 _PROBED = {"galera": ("group_port",), "rabbitmq": ("port", "distribution_port"), "ndb-mgmd": ("port",)}
 _PROGRAMS = {"galera": ("mariadbd", "mysqld"), "rabbitmq": ("beam.smp",), "memcached": ("memcached",)}
 _WEB_SERVERS = ("apache2", "httpd", "uwsgi")
@@ -104,7 +105,8 @@ def _inspect_ports(node: Node) -> Iterator[Finding]:
         targets += [
             _PeerPort(peer, address, port) for peer, address in peers.items() if peer != node.name for port in ports
         ]
-    # The sentinel's rules for a lost node would look like a mistake in the firewall.
+    # Detect the firewall rules with which the sentinel blocks a lost node. They would otherwise be reported as a
+    # mistake in the firewall.
     isolated = blocks_in_force(node.run(*LIST_BLOCKS).out) if targets else set()
     lost = {target.peer for target in targets if isolated and isolated.intersection(_resolve(target.address))}
     for peer in sorted(lost):

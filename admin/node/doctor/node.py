@@ -14,9 +14,9 @@ from xml.etree.ElementTree import Element
 
 from quorate.admin.node.doctor.resources import QUORATE, Resource, members, read_cib, resources_on
 from quorate.agents.equivalents import service_of_type
-from quorate.lib.ocf.agent import Agent, Context
+from quorate.lib.ocf import Log
+from quorate.lib.ocf.agent import ActionContext, Agent
 from quorate.lib.ocf.daemon import Daemon
-from quorate.lib.ocf.log import Log
 from quorate.lib.system import systemd
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.process import BASE_PATH
@@ -44,7 +44,7 @@ class Request:
 
     Attributes:
         name: The node's name in the cluster, if it is known.
-        resources: Those in the topology, or None to read the CIB.
+        resources: The node's resources in the topology, or None to read them from the CIB.
         addresses: The addresses of each full cluster node in the topology.
         checks: The names of the checks to run, by default all.
         salt: Random for each run, and the same for all nodes.
@@ -100,10 +100,10 @@ class Node:
     """The local node. *agents* are the agent classes by name. Raises Failed or OSError if the CIB is unreadable.
 
     Attributes:
-        name: Its name in the cluster.
+        name: The node's name in the cluster.
         addresses: The known addresses of each full cluster node. A list may be empty.
-        resources: Those that may run here.
-        source: Where they come from.
+        resources: The resources that may run on this node.
+        source: Where the list of resources comes from.
         cib: The CIB that was read. It is empty if the resources come from a topology.
         facts: Data for ``Check.compare``, by check name.
     """
@@ -142,7 +142,10 @@ class Node:
         return [service for service in self._services if not names or service.name in names]
 
     def has_account(self, service: Service) -> bool:
-        """Return whether the user of *service* exists, or it needs none. The account comes with its package."""
+        """Return whether the system user of *service* exists, or the service needs none.
+
+        The service's package creates that user.
+        """
         return not service.get("user") or self.host.user_id(service.get("user")) is not None
 
     def units(self) -> Iterator[tuple[str, Resource, bool]]:
@@ -199,7 +202,7 @@ class Node:
         if name not in self._agents:
             return None
         agent = self._agents[name]
-        context = Context(self.host, Log(name, {}), instance=resource.id, action="validate-all", timeout=TIMEOUT)
+        context = ActionContext(self.host, Log(name, {}), instance=resource.id, action="validate-all", timeout=TIMEOUT)
         service = Service(resource, agent.create(context, resource.parameters))
         return None if resource.optional and not self._is_installed(service) else service
 

@@ -81,7 +81,7 @@ def _packages_of(service: Service) -> str:
 
 def _service_files(node: Node, service: Service) -> Iterator[Finding]:
     package = _packages_of(service)
-    # Otherwise the unit chooses the program.
+    # Check the agent's binary only if the agent runs it. Otherwise the systemd unit chooses the program.
     runs_binary = not service.uses_systemd or getattr(service.agent, "unit_override", None)
     runs_apache = service.unit.startswith(("apache2", "httpd")) and "binary" not in service.resource.parameters
     if runs_binary and not runs_apache:

@@ -1,4 +1,6 @@
-"""Inspect a node through a Remote. It needs only Python 3.11: the code is sent along, and never written to its disk.
+"""Inspect a node through a Remote.
+
+The node needs only Python 3.11: the doctor's code is sent with the request, and is never written to the node's disk.
 
 The node reads two lines of JSON, the code and the Request. Its last line of output is the Inspection as JSON.
 """
@@ -19,14 +21,9 @@ from quorate.admin.node.doctor.resources import Resource
 from quorate.lib.cluster.remote import Remote, run_checked
 from quorate.lib.errors import Failed
 from quorate.lib.scripts import read_script
-from quorate.lib.untrusted import decode_json
+from quorate.lib.untrusted import decode_dataclass
 
 CLOCK_SAMPLES = 5
-_FINDING = {
-    **dict.fromkeys(("subject", "message", "fix", "check"), str),
-    "severity": frozenset(Severity),
-}
-_INSPECTION = {"source": frozenset({"", *Source}), "findings": [_FINDING], "facts": dict}
 
 
 def pack(sources: Mapping[str, str], module: str) -> bytes:
@@ -54,15 +51,24 @@ def inspect_remote(remote: Remote, node: str, program: bytes, request: Request, 
         )
         if result.rc:
             raise Failed(result.last_line())
-        reply = decode_json(result.out.strip().rpartition("\n")[2], _INSPECTION)
-        findings = [Finding(**{**fields, "severity": Severity(fields["severity"])}) for fields in reply["findings"]]
-        inspection = Inspection(reply["source"], findings, reply["facts"])
+        inspection = _decode(result.out.strip().rpartition("\n")[2])
         if not request.checks or CLOCK.name in request.checks:
             inspection.facts[CLOCK.name] = clock_offset(remote, node)
-    except (Failed, ValueError, TypeError, KeyError) as error:
+    except (Failed, ValueError) as error:
         cause = error if isinstance(error, Failed) else "invalid response"
         fix = f"make sure that {node} is up and has Python 3.11, and that you can become root there without a prompt"
         return Inspection("", [Finding(node, f"the node was not checked: {cause}", fix, Severity.UNKNOWN, check="ssh")])
+    return inspection
+
+
+def _decode(line: str) -> Inspection:
+    """Parse the answer of a node, which is untrusted. Raises ValueError."""
+    inspection = decode_dataclass(line, Inspection)
+    if inspection.source not in ("", *Source):
+        raise ValueError("the source of the resources is unknown")
+    # The decoder drops a finding whose severity it does not know. The node would then seem healthy.
+    if len(inspection.findings) != len(json.loads(line)["findings"]):
+        raise ValueError("a finding has an unknown severity")
     return inspection
 
 

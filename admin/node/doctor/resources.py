@@ -28,14 +28,20 @@ class Resource:
 
     Attributes:
         agent: For example ``ocf:quorate:galera`` or ``systemd:haproxy``.
-        parameters: Only those of ``ocf:quorate`` agents, because others may be secret.
-        optional: It is not known whether it may run on this node, so it need not be installed.
+        parameters: Set only for ``ocf:quorate`` agents, because the parameters of other agents may be secret.
+        optional: True if it is unknown whether the resource may run on this node. Its service then need not be
+            installed.
     """
 
     id: str
     agent: str
     parameters: dict[str, str] = field(default_factory=dict)
     optional: bool = False
+
+
+def is_foreign_proxy(agent: str) -> bool:
+    """Return whether *agent*, such as ``systemd:haproxy``, runs HAProxy and is not ours."""
+    return agent.removesuffix(".service").endswith(":haproxy") and not agent.startswith(QUORATE)
 
 
 def read_cib(host: Host) -> Element:
@@ -100,11 +106,15 @@ def _values(configuration: Element, owners: list[Element], attributes: dict[str,
 
 
 def _is_allowed(locations: list[Element], attributes: dict[str, str]) -> bool | None:
-    """Return whether *locations* allow the node with *attributes*, or None if that depends on more than equality."""
+    """Return whether the constraints *locations* allow the node with *attributes*.
+
+    Return None if the answer depends on a rule that is more than a test for equality.
+    """
     exclusive: list[bool | None] = []
     bans: list[bool | None] = []
     for location in locations:
-        # A ban by crm_resource is temporary, and one for a role leaves the other role.
+        # Ignore two kinds of ban: a ban by crm_resource is temporary, and a ban of one role still allows the other
+        # role.
         if location.get("id", "").startswith("cli-") or location.get("role", "Started") != "Started":
             continue
         for rule in location.findall("rule") or [location]:

@@ -42,7 +42,7 @@ def _inspect(node: Node) -> Iterator[Finding]:
             continue
         problems = (
             (device.capability_problem(params.number("count")), Severity.ERROR),
-            # The host itself can use VFs without an IOMMU.
+            # A missing IOMMU can be only a warning, because the host itself can use virtual functions without an IOMMU.
             (device.iommu_problem() if exists else "", Severity.ERROR if params.flag("vfio") else Severity.WARNING),
         )
         for problem, severity in problems:

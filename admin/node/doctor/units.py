@@ -28,7 +28,7 @@ def _inspect_units(node: Node) -> Iterator[Finding]:
             if node.run("systemctl", "is-enabled", name).out.strip() == "enabled" and not is_shared:
                 message = f"{name} is enabled, so systemd starts it at boot although Pacemaker manages the service"
                 yield Finding(name, message, f"systemctl disable {name}")
-        # The service would need its unit after a migration.
+        # The service needs its unit once the resource has been migrated to Quorate's agent.
         migrates = resource.id in services and not resource.agent.startswith(QUORATE)
         if (needed or migrates) and node.show_unit(unit, "LoadState")["LoadState"] == "masked":
             message = f"{unit} is masked, so {'Pacemaker cannot' if needed else 'ocf:quorate could not'} start it"

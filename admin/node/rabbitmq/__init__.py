@@ -1,1 +1,1 @@
-"""Operator tools for RabbitMQ: plan a migration to quorum queues, and remove a member. Not used by the agent."""
+"""The operator's tool that removes a RabbitMQ member. The agent does not use this package."""

@@ -64,7 +64,10 @@ def text(row: Row, key: str) -> str:
 
 
 def strings(row: Row, key: str) -> tuple[str, ...]:
-    """Return the items of a field that is a list. A column that does not apply is an empty string, and has none."""
+    """Return the items of a field that is a list.
+
+    rabbitmqctl prints an empty string for a column that does not apply, and the result is then empty.
+    """
     value = row.get(key)
     return tuple(map(str, value)) if isinstance(value, list) else ()
 

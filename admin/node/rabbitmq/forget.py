@@ -206,7 +206,7 @@ def _restore_replicas(ctl: Ctl, running: Sequence[str], affected: Sequence[Queue
     """Add a third replica to the *affected* quorum queues that have two, and so would not survive another loss.
 
     With five brokers, RabbitMQ puts a new queue on only three. ``grow NODE even`` adds a replica to every queue with an
-    even number of them, so one command per broker is enough. See
+    even number of replicas, so one command per broker is enough. See
     https://www.rabbitmq.com/docs/quorum-queues#replica-management.
     """
     short = [queue for queue in affected if queue.kind == "quorum" and len(queue.members) == 2]

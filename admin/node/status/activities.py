@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
 LOCK_FILE = "/run/quorate-deploy.lock"
-"""It has the Unix time at which the lock ends, a space, and the owner."""
+"""The deployment's lock file. It contains the Unix time at which the lock expires, a space, and the owner."""
 MARKERS = "/var/lib/quorate-deploy"
 _EFFECTS_OF_CHANGE = (Code.NOT_STARTED, Code.IN_TRANSITION)
 _EFFECTS_OF_RESTORE = (*_EFFECTS_OF_CHANGE, Code.JOINING, Code.NO_SERVER, Code.MISROUTED, Code.DNS_RECORDS)
@@ -43,6 +43,11 @@ class Activity:
     text: str
 
 
+def lock_owner() -> str:
+    """Return the identifier under which this process holds the lock."""
+    return f"process {os.getpid()} on {socket.gethostname()}"
+
+
 def read_change(host: Host) -> Change:
     """Return what the lock and the markers on this node show."""
     owner = ""
@@ -54,9 +59,9 @@ def read_change(host: Host) -> Change:
 
 
 def combine(changes: Sequence[Change]) -> Change:
-    """Return what any of the nodes shows, unless it is the change that this process itself is making."""
+    """Merge the *changes* that the nodes report. Return an empty Change if this process itself holds the lock."""
     owner = max((change.owner for change in changes), default="")
-    if owner.endswith(f"process {os.getpid()} on {socket.gethostname()}"):
+    if owner.endswith(lock_owner()):
         return Change()
     return Change(owner, any(change.is_unfinished for change in changes), any(change.is_restore for change in changes))
 
@@ -80,7 +85,7 @@ def describe(change: Change, rows: Iterable[Row]) -> Iterator[Activity]:
 
 
 def explained(row: Row, change: Change) -> Row:
-    """Return *row* with the *change* as its cause, if a change does that to a resource."""
+    """Return *row* with the *change* as its cause, if a deployment or a restore normally causes the row's problem."""
     if change.is_restore and row.code in _EFFECTS_OF_RESTORE:
         if change.owner:
             return replace(row, code=Code.RESTORE_RUNNING, cause="Stopped for a restore", advice="wait for the restore")

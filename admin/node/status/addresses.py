@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 _COMMAND_TIMEOUT = 3.0
 _CONNECT_TIMEOUT = 1.2
-"""Seconds. The kernel repeats a lost SYN after one second."""
+"""The timeout of a connection test in seconds. The kernel repeats a lost SYN after one second."""
 _INTERFACES_SHAPE = [{"flags": [str], "addr_info": [{"local": str, "prefixlen": int}]}]
 
 
@@ -50,7 +50,10 @@ def address_jobs(node: Node, pacemaker_status: str) -> dict[str, Job]:
 
 
 def stand_ins_by_resource(cib: Element, majority: Majority | None) -> dict[str, str]:
-    """Return the node that the sentinels have chosen to answer for each IPaddr2 resource that has a stand-in."""
+    """Return the node that temporarily answers for each IPaddr2 resource instead of its holder.
+
+    The sentinels choose such a stand-in while the holder is withdrawn.
+    """
     stand_ins = majority.stand_ins if majority else {}
     chosen = {ip_address(address): node for address, node in stand_ins.items()}
     found = {}
@@ -108,8 +111,8 @@ def _output(host: Host, *command: str) -> str:
 
 
 def with_address_tests(row: Row, observations: Sequence[Observation], majority: Majority) -> Row:
-    """Return *row* with the result of the tests, if it is that of a floating address. No I/O."""
-    # A test says nothing if the address has moved since.
+    """Return *row* with the result of the connection tests, if the row is about a floating address. No I/O."""
+    # Ignore a connection test if the address has moved to another node since the test.
     tests = {
         observation.node: test
         for observation in observations

@@ -1,4 +1,4 @@
-"""Find the problems that only follow from another one. No I/O.
+"""Find the problems that are only consequences of another problem. No I/O.
 
 Invariant: a row is affected only by a row that is listed as a root cause, so no problem disappears from the report.
 """
@@ -8,9 +8,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
-from quorate.admin.node.doctor.resources import QUORATE
+from quorate.admin.node.doctor.resources import QUORATE, is_foreign_proxy
 from quorate.admin.node.status.observation import Observation
-from quorate.admin.node.status.observe import is_foreign_proxy
 from quorate.admin.node.status.rows import CLUSTER, ClusterState, Row, Verdict
 from quorate.admin.node.status.traffic import DATABASES, records_by_alias, servers_in_use
 from quorate.agents import registry
@@ -29,7 +28,8 @@ def needs(name: str) -> tuple[str, ...]:
     if name not in registry.CLASSES:
         return ()
     agent = registry.load(name)
-    # The start order of OpenStack's services also includes those that they can run without.
+    # The start order of an OpenStack service also lists services that it can run without, so the start order gives the
+    # dependencies only for the other agents.
     if not issubclass(agent, (HttpService, RpcService)):
         return agent.starts_after
     databases = DATABASES if getattr(agent, "database_sections", ()) else ()
@@ -56,25 +56,29 @@ def with_root_causes(
     hindered = [row for row in rows if row.resource == CLUSTER and row.pacemaker == ClusterState.HINDERED]
 
     def explains(other: Row, row: Row) -> bool:
-        """Whether the failure of *other*, whose service *row* needs, reaches *row*."""
+        """Whether the failed back end in *other* can be the cause of the problem of its client in *row*."""
         service = agents[other.concerns or other.resource]
         observation = observations.get(row.node)
         if service == _PROXY:
             return other.node == row.node
         if other.resource in unavailable:
             return True
-        # One failed instance of a back end neither ends a process nor keeps it from starting.
+        # One failed instance of a back end does not explain why a client's process has exited or does not start.
         check = observation.checks.get(row.resource) if observation else None
         if row.pacemaker not in ACTIVE_ROLES or (check and not check.running) or other.node in out_of_use:
             return False
         used = servers_in_use(observation).get(service) if observation else None
         is_in_service = other.pacemaker != "Stopped" and not other.withdrawn
         in_use = is_in_service if used is None else other.node in used
-        # The proxy may have left that instance while the checks were waiting for it.
+        # HAProxy may have switched away from the failed instance while the client's checks were waiting for that
+        # instance.
         return in_use or (row.resource in unavailable and other.pacemaker != "Stopped")
 
     def awaited_by(row: Row) -> list[Row]:
-        """The unavailable services whose failing starts cancel the first start of *row*, although it needs none."""
+        """Return the unavailable services that are ordered before *row*.
+
+        Their failing starts cancel the first start of *row*, even if its service does not need them.
+        """
         name = agents[row.resource]
         if not _waits_to_start(view, row) or name not in registry.CLASSES:
             return []

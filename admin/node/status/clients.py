@@ -39,18 +39,21 @@ class ClientGroup(StrEnum):
 
 
 class ClientState(StrEnum):
-    """How the requests of a group fare, from the worst to the best."""
+    """The state of a group's requests, from the worst to the best."""
 
     FAILING = "failing"
     DEGRADED = "degraded"
-    """Some of them fail, or they are slow."""
+    """Some of the group's requests fail, or the requests are slow."""
     UNKNOWN = "unknown"
     WORKING = "working"
 
 
 @dataclass(frozen=True)
 class ClientView:
-    """The *state* of one *group* of clients. It is that of the worst *resources*, which are listed unless they work."""
+    """The *state* of one *group* of clients.
+
+    The group has the state of its worst *resources*, which are listed only if they have a problem.
+    """
 
     group: ClientGroup
     state: ClientState
@@ -70,8 +73,8 @@ class NodeSummary:
     """One node's line in the status.
 
     Attributes:
-        state: Its state in Pacemaker.
-        instances: For each group of clients, such a text as ``2/3``: the instances that work, and all of them.
+        state: The node's state in Pacemaker.
+        instances: For each group of clients, the number of working instances and of all instances, such as ``2/3``.
         roles: ``writer`` if the proxies use its database server, and ``VIP`` if it answers for a floating address.
     """
 
@@ -98,7 +101,7 @@ def client_views(
                 continue
             own = [row for row in rows if row.resource == resource]
             if not view.quorate:
-                # The other partition may serve the clients.
+                # The state is unknown, because another partition of the cluster may still serve the clients.
                 states[resource] = ClientState.UNKNOWN
             elif resource in unavailable:
                 states[resource] = ClientState.FAILING
@@ -169,7 +172,7 @@ def _needed_instances(instance: Instance, configured: int) -> int:
     if instance.disabled or _is_address(instance):
         return 0
     if agent == "galera":
-        # The majority is that of the present members.
+        # Galera's quorum counts only the present members, so any three survive the loss of one.
         return 3
     if agent == "rabbitmq":
         return configured // 2 + 2

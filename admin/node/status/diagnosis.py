@@ -1,6 +1,6 @@
 """Reduce the rows that are not OK to one cause for each sick node, and put the causes in order. No I/O.
 
-Invariants: every problem is part of exactly one cause. Diverged data is never folded below another cause.
+Invariants: every problem is part of exactly one cause. Diverged data is never listed under another cause.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from quorate.admin.node.status.rows import CLUSTER, Row, Verdict
 from quorate.lib.cluster.status_codes import Code
 
 _PRECEDENCE = (
-    # These explain everything else.
+    # These causes explain all other problems.
     Code.NO_QUORUM,
     Code.PACEMAKER_DOWN,
     Code.DIVERGED,
@@ -41,7 +41,7 @@ _PRECEDENCE = (
     Code.SENTINEL_SILENT,
     Code.NOT_READY,
     Code.NO_ANSWER,
-    # These often only follow from something above.
+    # These causes are often only consequences of the causes above.
     Code.JOINING,
     Code.CHANGE_RUNNING,
     Code.IN_TRANSITION,
@@ -52,19 +52,20 @@ _PRECEDENCE = (
     Code.WITHDRAWN,
     Code.REQUESTS_FAIL,
 )
-"""The better explanation comes first. The other codes follow, in the order of their verdicts."""
+"""The codes in the order of how well they explain other problems. Unlisted codes follow, ordered by verdict."""
 _NODE_STATES = (Code.FENCING_FAILED, Code.NODE_UNCLEAN, Code.NODE_OFFLINE, Code.STANDBY)
 
 
 @dataclass(frozen=True)
 class Cause:
-    """One cause, with its one next step.
+    """One root cause, with the next step for the operator.
 
     Attributes:
-        nodes: The nodes that it blames. Empty if it is the whole cluster's, or if the faulty node is not known.
+        nodes: The nodes that are at fault. Empty if the cause concerns the whole cluster, or if the faulty node is not
+            known.
         subject: The resources and nodes that *text* is about.
         further: The other problems of the same node, or the different messages of a shared failure.
-        affected: The rows whose problems only follow from it.
+        affected: The rows whose problems are only consequences of this cause.
     """
 
     code: Code
@@ -77,14 +78,17 @@ class Cause:
 
 
 def find_causes(rows: Sequence[Row], unavailable: Collection[str]) -> list[Cause]:
-    """Return the causes of the problems in *rows*. Those of an outage of the *unavailable* resources come first."""
+    """Return the causes of the problems in *rows*.
+
+    The causes of an outage of the *unavailable* resources come first.
+    """
     roots = sorted((row for row in rows if row.verdict and not row.affected_by), key=_precedence)
     shared = _shared_failures(roots)
     alike: dict[tuple[Code | None, str, str], list[Row]] = {}
     for row in roots:
         if row not in shared:
             alike.setdefault((row.code, row.cause, row.advice), []).append(row)
-    # Each family becomes one cause. Its first group of rows is the cause itself.
+    # Each family of related rows becomes one cause. The first group in a family is the root cause.
     families: dict[object, list[list[Row]]] = {}
     for key, group in alike.items():
         families.setdefault(_family_name(group, roots) or key, []).append(group)
@@ -105,7 +109,7 @@ def find_causes(rows: Sequence[Row], unavailable: Collection[str]) -> list[Cause
 
 
 def _family_name(group: Sequence[Row], roots: Sequence[Row]) -> str | Code | None:
-    """Return the node or the state of the cluster below which *group* is folded, or None if it stands alone."""
+    """Return the node or the cluster state under which the rows in *group* are listed, or None to list them alone."""
     first = group[0]
     is_one_node = bool(first.node) and all(row.node == first.node for row in group)
     is_cluster_wide = not is_one_node or any(row.code is first.code and not row.node for row in roots)
@@ -123,7 +127,10 @@ def _precedence(row: Row) -> tuple[int, int]:
 
 
 def _is_part_of_outage(row: Row, rows: Sequence[Row], unavailable: Collection[str]) -> bool:
-    """A missing node does not explain why a resource also fails on the other nodes."""
+    """Return whether *row* is a cause of an outage.
+
+    A missing node is not a cause if the resource also fails on the other nodes.
+    """
     if row.verdict is Verdict.CRITICAL:
         return True
     if row.code in _NODE_STATES and any(other.resource == row.resource and other.node != row.node for other in rows):
@@ -178,7 +185,7 @@ def _cause(family: Sequence[Sequence[Row]], affected: list[Row]) -> Cause:
 
 
 def name_rows(rows: Sequence[Row]) -> str:
-    """Return ``RESOURCES on NODES``. If a node itself is affected, only it is named."""
+    """Return ``RESOURCES on NODES``. If a row is about a whole node, name that node without its resources."""
     resources: dict[str, list[str]] = {}
     for row in rows:
         resources.setdefault(row.node, []).append(row.resource)

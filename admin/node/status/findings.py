@@ -1,4 +1,4 @@
-"""What a sentinel reports about the judgement of the majority. No I/O."""
+"""The decisions of the sentinels' majority, as one sentinel reports them. No I/O."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class Finding:
 
     Attributes:
         service: The name of a service, a link such as ``link eth1``, or "" for the whole node.
-        obstacle: Why the *step* is only reported, or "".
+        obstacle: Why the sentinels only report the *step* instead of taking it, or "".
     """
 
     node: str
@@ -38,18 +38,18 @@ class Finding:
 
     @property
     def is_about_service(self) -> bool:
-        """Whether it names one service. Unlike that of a link, the name of a service has no space."""
+        """Whether the finding is about one service. The name of a link contains a space, and a service's does not."""
         return bool(self.service) and " " not in self.service
 
     @property
     def is_about_node(self) -> bool:
-        """Whether nothing on the node can be relied on."""
+        """Whether the finding is about the whole node, so that none of its services can be relied on."""
         return not self.service or self.step is Step.EVICT
 
 
 @dataclass(frozen=True)
 class Decision:
-    """A stop, a cut-off or an eviction at the Unix time *at*. It *is_open* until the node is fully back."""
+    """A stop, a cut-off or an eviction at the Unix time *at*. It *is_open* until the node has recovered."""
 
     node: str
     service: str = ""
@@ -67,7 +67,7 @@ class LateRequest:
 
     Attributes:
         request: The name of a :class:`quorate.agents.common.engine.Request`, in lower case.
-        seconds: For how much of the sentinel's window they have been late.
+        seconds: For how long the requests have been late within the sentinel's observation window.
     """
 
     observer: str
@@ -86,9 +86,9 @@ class Majority:
     """The key ``majority`` of a sentinel's status.
 
     Attributes:
-        held_up: The agents whose clients wait on all members.
+        held_up: The agents of the services whose clients are blocked on every member.
         late: The late requests of this sentinel, and of the peers that it hears.
-        silent: The members of Corosync whose sentinels it no longer hears.
+        silent: The members of Corosync from whose sentinels this sentinel no longer receives messages.
         stand_ins: The node that answers for each floating address which Pacemaker still has on a withdrawn node.
     """
 
@@ -100,7 +100,10 @@ class Majority:
     stand_ins: dict[str, str] = field(default_factory=dict)
 
     def unresponsive(self) -> dict[str, list[str]]:
-        """Return the witnesses for each silent node that also fails the plain requests of at least two others."""
+        """Return the witnesses for each node whose sentinel is silent.
+
+        A node counts only if the requests of at least two other nodes to it fail too.
+        """
         witnesses: dict[str, set[str]] = {node: set() for node in self.silent}
         for late in self.late:
             if late.node in witnesses and late.is_kind(Request.PLAIN) and late.seconds >= _UNRESPONSIVE_AFTER:

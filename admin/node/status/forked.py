@@ -18,12 +18,16 @@ from typing import Any, NoReturn, TypeVar
 
 _Key = TypeVar("_Key")
 Job = Callable[[], Iterable[Any]]
-"""Yields ever more complete results, which can be pickled and are not None."""
+"""A function that yields increasingly complete results. Each result must be picklable, and must not be None."""
 _CONCURRENCY = 2
 
 
-def run_forked(jobs: Mapping[_Key, Job], seconds: float, spread: float = 0) -> dict[_Key, Any]:
+def run_forked(
+    jobs: Mapping[_Key, Job], seconds: float, spread: float = 0, limits: Mapping[_Key, float] | None = None
+) -> dict[_Key, Any]:
     """Run *jobs* in parallel for at most *seconds*, and return the last result that each has yielded.
+
+    *limits* gives some jobs fewer seconds, which also count from the call.
 
     During the first *spread* seconds, the jobs take turns, so that they do not starve each other of CPU time. A job
     that hangs delays the next one only by its share of that time.
@@ -33,18 +37,23 @@ def run_forked(jobs: Mapping[_Key, Job], seconds: float, spread: float = 0) -> d
     """
     began = time.monotonic()
     latest_start = {key: spread * number / len(jobs) for number, key in enumerate(jobs)}
+    ends = {key: min(seconds, (limits or {}).get(key, seconds)) for key in jobs}
     waiting = deque(jobs)
     running: dict[Any, _Key] = {}
     children: list[int] = []
     results: dict[_Key, Any] = {}
     try:
-        while (waiting or running) and (elapsed := time.monotonic() - began) < seconds:
+        while waiting or running:
+            elapsed = time.monotonic() - began
+            end = max(ends[key] for key in (*waiting, *running.values()))
+            if elapsed >= end:
+                break
             while waiting and (len(running) < _CONCURRENCY or latest_start[waiting[0]] <= elapsed):
                 key = waiting.popleft()
                 pid, reader = _fork(jobs[key])
                 children.append(pid)
                 running[reader] = key
-            until = began + (min(latest_start[waiting[0]], seconds) if waiting else seconds)
+            until = began + (min(latest_start[waiting[0]], end) if waiting else end)
             ready: list[Any] = wait(list(running), max(until - time.monotonic(), 0))
             for connection in ready:
                 try:
@@ -61,6 +70,17 @@ def run_forked(jobs: Mapping[_Key, Job], seconds: float, spread: float = 0) -> d
                 os.kill(pid, signal.SIGKILL)
                 os.waitpid(pid, os.WNOHANG)
     return results
+
+
+def at_normal_priority(job: Job) -> Job:
+    """Return *job* without the raised CPU priority of this process. Pass the result only to :func:`run_forked`."""
+
+    def run() -> Iterable[Any]:
+        with suppress(OSError):
+            os.setpriority(os.PRIO_PROCESS, 0, max(0, os.getpriority(os.PRIO_PROCESS, 0)))
+        return job()
+
+    return run
 
 
 def _fork(job: Job) -> tuple[int, Connection]:
@@ -81,7 +101,7 @@ def _run_child(job: Job, writer: Connection) -> NoReturn:
         with suppress(Exception):
             for result in job():
                 writer.send(result)
-        # The pipe stays open while any thread hangs, so its end cannot mark the end of the job.
+        # None marks the end of the job. End-of-file cannot, because a hung thread keeps the pipe open.
         writer.send(None)
     finally:
         os._exit(0)

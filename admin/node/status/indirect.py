@@ -1,6 +1,6 @@
-"""What one node knows about the instances on the others, from the node attributes and the operation history.
+"""Find problems of the other nodes' instances in the node attributes and the operation history.
 
-This is evidence of problems only. Its absence does not prove that an instance works.
+These sources show only problems. An instance without a symptom is not proven to work.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ _JOINING = ("join", "sync", "transfer")
 _PENDING = "-1"
 """The ``op-status`` of an operation that has no result yet."""
 _LONGEST_INTERVAL = 60_000
-"""Milliseconds. The result of a rarer monitor may be minutes old, and is about things that no live check confirms."""
+"""Milliseconds. Monitors with a longer interval are ignored, because their results may be minutes old."""
 
 
 @dataclass(frozen=True)
 class Symptom:
     """A known *problem* of *resource* on *node*. *joining* and *diverged* are as in ``Check``.
 
-    *degraded* marks the result of a monitor. That need not affect clients: the monitor may only have lacked CPU time.
+    *degraded* marks the result of a monitor. Clients may be unaffected: the monitor may only have lacked CPU time.
     Without a *node*, the problem is that the resource has nowhere else to run.
     """
 
@@ -72,7 +72,7 @@ def _number(entry: Element, name: str) -> int:
 
 
 def _is_degraded(entry: Element) -> bool:
-    # A probe is never repeated, so nothing would end its result.
+    # Probes are ignored: a probe never repeats, so its degraded result would stay for ever.
     return _number(entry, "rc-code") in WARNINGS and 0 < _number(entry, "interval") <= _LONGEST_INTERVAL
 
 

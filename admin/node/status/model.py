@@ -10,11 +10,11 @@ from typing import Any
 
 from quorate.admin.node.status import text
 from quorate.admin.node.status.activities import Activity
+from quorate.admin.node.status.capacity_warnings import CapacityWarning
 from quorate.admin.node.status.clients import ClientView, NodeSummary, Redundancy
 from quorate.admin.node.status.diagnosis import Cause, find_causes
 from quorate.admin.node.status.findings import Decision, Finding
 from quorate.admin.node.status.rows import CLUSTER, ClusterState, Row, Verdict, cluster_row
-from quorate.admin.node.status.shortages import Shortage
 from quorate.lib.cluster.status_codes import Code
 from quorate.lib.untrusted import printable
 
@@ -32,9 +32,9 @@ class Report:
         backends: Where HAProxy sends clients, as text by backend and by the node of the proxy.
         aliases: The nodes, or foreign addresses, that each DNS name resolves to.
         findings: What the majority of the sentinels finds sick now.
-        decisions: Its stops and evictions whose node is not fully back. They do not count for the verdict.
-        shortages: What will run out. They count for the verdict, but not for the health or the problems.
-        unmeasured: Why some shortages may be missing. That does not count for the verdict.
+        decisions: The sentinels' stops and evictions of nodes that have not recovered. They do not affect the verdict.
+        shortages: The capacity warnings. They affect :attr:`verdict`, but not :attr:`health` or :attr:`problems`.
+        unmeasured: Why some capacity was not measured. This does not affect the verdict.
         activities: What an operator is doing. A change or a restore does not count for the verdict.
         clients, redundancy, nodes: See :mod:`.clients`. They are empty if no node has Pacemaker's state.
     """
@@ -47,7 +47,7 @@ class Report:
     aliases: dict[str, list[str]] = field(default_factory=dict)
     findings: tuple[Finding, ...] = ()
     decisions: tuple[Decision, ...] = ()
-    shortages: tuple[Shortage, ...] = ()
+    shortages: tuple[CapacityWarning, ...] = ()
     unmeasured: tuple[str, ...] = ()
     activities: tuple[Activity, ...] = ()
     clients: tuple[ClientView, ...] = ()
@@ -86,8 +86,8 @@ class Report:
 
     @cached_property
     def causes(self) -> list[Cause]:
-        """One cause for each sick node, and those of the cluster. The first is the one to act on."""
-        warnings = [row for shortage in self.shortages for row in shortage.as_rows()]
+        """One cause for each sick node, and the causes that concern the whole cluster. Act on the first cause."""
+        warnings = [row for warning in self.shortages for row in warning.as_rows()]
         return find_causes([*self.rows, *warnings], self.unavailable)
 
     @property
@@ -120,7 +120,7 @@ class Report:
         document.update(verdict=self.verdict.name, health=self.health.name, summary=self.summary)
         document["rows"] = [_row_as_data(row) for row in self.rows]
         document["shortages"] = [
-            asdict(shortage) | {"code": shortage.code, "next_step": shortage.next_step} for shortage in self.shortages
+            asdict(warning) | {"code": warning.code, "next_step": warning.next_step} for warning in self.shortages
         ]
         document["causes"] = [
             vars(cause) | {"affected": [row.label for row in cause.affected], "runbook": cause.code.runbook}
@@ -150,7 +150,7 @@ class Report:
         if details or not self.health:
             notes += [f"Not measured on {cause}" for cause in self.unmeasured]
         if self.indirect:
-            notes.append(f"No login to {', '.join(self.indirect)}: judged by the sentinels and Pacemaker.")
+            notes.append(f"No answer from {', '.join(self.indirect)}: judged by the sentinels and Pacemaker.")
         if details:
             notes += [f"  {error}" for error in self.indirect.values() if error]
             if ages := [row.age for row in self.rows if row.age is not None]:

@@ -5,29 +5,27 @@ from __future__ import annotations
 import json
 from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
+from functools import cached_property
 
 from quorate.admin.node.status.activities import Change
+from quorate.admin.node.status.capacity_warnings import CapacityWarning
 from quorate.admin.node.status.findings import Majority
 from quorate.admin.node.status.indirect import Symptom
-from quorate.admin.node.status.shortages import Shortage
 from quorate.agents.sentinel.decide.reports import UNKNOWN
-from quorate.lib.cluster.crm_mon import NodeState
+from quorate.lib.cluster.crm_mon import ClusterStatus, NodeState
 from quorate.lib.cluster.crm_mon import parse as parse_crm_mon
 from quorate.lib.errors import Failed
 from quorate.lib.redact import redact
 from quorate.lib.untrusted import decode_dataclass
 
-NO_WEIGHT = "weight 0"
-"""The *problem* of a Backend that is up, but withdrawn. The other values begin with HAProxy's own state."""
-
 
 class Evidence(StrEnum):
-    """What shows that an instance is ready. An instance for which that is missing gets the full live check."""
+    """What shows that an instance is ready. Without a sentinel, the instance gets a live check instead."""
 
     RECENT = "recent"
-    """The latest result of its sentinel, which itself discards a result whose successor is overdue."""
+    """The sentinel's latest result. The sentinel discards a result if the next check is overdue."""
     FRESH = "fresh"
-    """A check that its sentinel began after the request, and so after any change that the caller has made."""
+    """A check that the sentinel began after the status was requested, and so after the caller's last change."""
     FULL = "full"
     """Only the full live check."""
 
@@ -36,8 +34,11 @@ class Evidence(StrEnum):
 class Backend:
     """HAProxy's view of one *server* in the backend *name*, which offers *service*.
 
-    *problem* is why the server gets no new connections, such as ``DOWN (L4TOUT)``, or "". For *is_writer* and
-    *account_error*, see :class:`quorate.lib.probes.haproxy.Server`.
+    Attributes:
+        problem: Why the server gets no new connections, such as ``DOWN (L4TOUT)``, or "". Only for display.
+        is_writer, account_error: See :class:`quorate.lib.probes.haproxy.BackendServer`.
+        is_withdrawn: Whether the server is up, but has the weight 0.
+        is_disabled: Whether the server is in the administrative state MAINT or DRAIN.
     """
 
     name: str
@@ -46,6 +47,8 @@ class Backend:
     problem: str = ""
     is_writer: bool = False
     account_error: int = 0
+    is_withdrawn: bool = False
+    is_disabled: bool = False
 
 
 @dataclass(frozen=True)
@@ -53,21 +56,22 @@ class Check:
     """The live check of one instance.
 
     Attributes:
-        running: Whether its main process exists, and is not suspended.
-        answers: Whether it responded, or None if the check itself failed.
-        problem: Why clients cannot use it, or why that is not known. Otherwise "".
+        running: Whether the instance's main process exists, and is not suspended.
+        answers: Whether the instance responded, or None if the check itself failed.
+        problem: Why clients cannot use the instance, or why its state is unknown. Otherwise "".
         replication: The replication state of a usable clustered service.
         peers: Whether the same port of each other node accepts a connection from here.
-        joining: Whether the problem is only that it is still copying data from its peers.
-        diverged: Whether the problem is that it may have writes which its peers lack.
-        unverified: Whether the problem is only that the check could not do what a client does.
-        lacks_credentials: Whether that is because the resource is configured without an account for the check.
-        late: Whether the problem is only that the time for the status was over before the check's own timeout.
-        brief: Whether it has left the expensive parts to the sentinel and the monitors.
-        cluster, members, member: Its :class:`quorate.agents.common.membership.Membership`, if it reports one.
-        missing_safeguard: A protection that it should have and lacks, although clients can use it.
+        joining: Whether the only problem is that the instance is still copying data from its peers.
+        diverged: Whether the problem is that the instance may have writes which its peers lack.
+        unverified: Whether the only problem is that the check could not do what a client does.
+        lacks_credentials: Whether the check is *unverified* because the resource has no account for the check.
+        late: Whether the only problem is that the status reached its time limit before the check's own timeout.
+        brief: Whether the check has left its expensive parts to the sentinel and the monitors.
+        cluster, members, member: The instance's :class:`quorate.agents.common.membership.Membership`, if it reports
+            one.
+        missing_safeguard: A protection that the instance should have and lacks, although clients can use it.
         unreplicated: Describes the queues of a broker's cluster that have too few replicas.
-        hindrance: What holds up some of its clients, such as a lock on one table.
+        hindrance: What blocks some of the instance's clients, such as a lock on one table.
         backends: The servers of an HAProxy, in the order of its configuration.
     """
 
@@ -95,7 +99,7 @@ class Check:
 class Readiness:
     """A sentinel's latest verdict on one instance. See :mod:`quorate.agents.sentinel.decide.readiness`.
 
-    *age* is the seconds since the check began that found it ready, or None if it is not ready.
+    *age* is the seconds since the start of the last successful check, or None if the instance is not ready.
     """
 
     state: str = UNKNOWN
@@ -166,17 +170,19 @@ class Observation:
 
     Attributes:
         symptoms: The problems of any node's instances that this node knows of without a check.
-        readiness: Its sentinel's verdicts by node and resource id, for itself and for the peers that it hears.
-        reported: The reason for its sentinel's last report to Pacemaker, by resource id.
+        readiness: The verdicts of this node's sentinel by node and resource id, including those received from peers.
+        reported: The reason for the last failure that this node's sentinel has reported to Pacemaker, by resource id.
         aliases: The records of each dns-alias resource.
         peers: The configured nodes of each database and broker, by resource id.
         late: Whether the *error* is only that something did not answer in time.
-        majority: What its sentinel knows about sick nodes, or None if that does not say.
-        addresses: Its tests of the floating addresses, by resource id.
-        shortages: What will run out. It is not measured for fresh evidence, which a change asks for again and again.
-        unmeasured: Why some shortages may be missing.
+        majority: What this node's sentinel knows about sick nodes, or None if the sentinel does not report that.
+        addresses: This node's connection tests of the floating addresses, by resource id.
+        shortages: The capacity warnings. They are not measured with ``Evidence.FRESH``, which a deployment requests
+            repeatedly.
+        unmeasured: Why some capacity warnings may be missing.
         stand_ins: The node that answers for a floating address instead of its holder, by resource id.
-        change: What it knows about a command that changes the cluster.
+        change: What this node knows about a command that changes the cluster.
+        delegated: The resources that have no live check, because the sentinel and the monitors cover them.
     """
 
     node: str
@@ -191,10 +197,11 @@ class Observation:
     late: bool = False
     majority: Majority | None = None
     addresses: dict[str, AddressTest] = field(default_factory=dict)
-    shortages: list[Shortage] = field(default_factory=list)
+    shortages: list[CapacityWarning] = field(default_factory=list)
     unmeasured: list[str] = field(default_factory=list)
     stand_ins: dict[str, str] = field(default_factory=dict)
     change: Change = field(default_factory=Change)
+    delegated: list[str] = field(default_factory=list)
 
     @property
     def is_pacemaker_down(self) -> bool:
@@ -206,15 +213,28 @@ class Observation:
         return [node.name for node in self._node_states() if not node.online]
 
     def sick_peers(self) -> set[str]:
-        """Return the other nodes that wait for their fencing, or that its sentinel expects no timely answer from."""
+        """Return the peers that wait to be fenced, or from which this node's sentinel expects no timely answer."""
         unclean = {node.name for node in self._node_states() if node.unclean}
         return unclean.union(self.majority.unusable_nodes() if self.majority else ()) - {self.node}
 
-    def _node_states(self) -> tuple[NodeState, ...]:
+    def has_cluster_overview(self) -> bool:
+        """Return whether this node has quorum, and its sentinel hears most nodes and does not find this node sick."""
+        view = self.pacemaker
+        if view is None or not view.quorate or self.majority is None or self.node in self.majority.unusable_nodes():
+            return False
+        members = [node.name for node in view.nodes if not node.remote]
+        return 2 * sum(name in self.readiness for name in members) > len(members)
+
+    @cached_property
+    def pacemaker(self) -> ClusterStatus | None:
+        """The parsed output of crm_mon, or None if that is missing or invalid."""
         try:
-            return parse_crm_mon(self.crm_mon).nodes
+            return parse_crm_mon(self.crm_mon)
         except (Failed, ValueError):
-            return ()
+            return None
+
+    def _node_states(self) -> tuple[NodeState, ...]:
+        return self.pacemaker.nodes if self.pacemaker else ()
 
     def encode(self) -> str:
         """Return one line of JSON."""

@@ -1,4 +1,4 @@
-"""What one node can tell about itself. Nothing is published, repaired or restarted."""
+"""Collect the status of the local node. Nothing is published, repaired or restarted."""
 
 from __future__ import annotations
 
@@ -12,14 +12,15 @@ from typing import TYPE_CHECKING, Any
 from xml.etree.ElementTree import Element
 
 from quorate.admin.node.doctor.node import Node, Request, Service, Source
-from quorate.admin.node.doctor.resources import QUORATE
+from quorate.admin.node.doctor.resources import is_foreign_proxy
 from quorate.admin.node.status.activities import Change, read_change
 from quorate.admin.node.status.addresses import address_jobs, stand_ins_by_resource
-from quorate.admin.node.status.forked import Job, run_forked
+from quorate.admin.node.status.capacity_warnings import CapacityWarning
+from quorate.admin.node.status.depth import is_left_to_status
+from quorate.admin.node.status.forked import Job, at_normal_priority, run_forked
 from quorate.admin.node.status.indirect import Symptom, degraded_monitors, published_symptoms
+from quorate.admin.node.status.instance_check import LATE, as_backend, check, quick_check
 from quorate.admin.node.status.observation import (
-    NO_WEIGHT,
-    Backend,
     Check,
     Evidence,
     Observation,
@@ -27,24 +28,21 @@ from quorate.admin.node.status.observation import (
     Records,
     SentinelStatus,
 )
-from quorate.admin.node.status.shortages import Shortage
 from quorate.agents import capacity, registry
-from quorate.agents.common.clustered import Clustered, Diverged, Joining
+from quorate.agents.common.clustered import Clustered
 from quorate.agents.network.dns_alias import Alias, DnsAlias
 from quorate.agents.network.haproxy import Haproxy
-from quorate.agents.rabbitmq.agent import RabbitMQ
-from quorate.agents.rabbitmq.server.ctl import EX_TEMPFAIL, TIMEOUT, TOOL_TIMED_OUT, ControlError
 from quorate.agents.sentinel.act.reporter import OutcomeKind
 from quorate.agents.sentinel.decide.reports import READY, UNKNOWN
 from quorate.lib.cluster import crm_mon, stranded
 from quorate.lib.errors import Failed, Problem
+from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import RUN_DIR
-from quorate.lib.ocf.readiness import NoCredentials, Unverified, preload
+from quorate.lib.ocf.readiness import preload
 from quorate.lib.probes import haproxy
 from quorate.lib.probes.dns import address_records
-from quorate.lib.probes.mysql import LoginRefused, SqlError
-from quorate.lib.probes.tcp import Connection, HealthCheckError, accepts
+from quorate.lib.probes.tcp import HealthCheckError, ProbeConnection
 from quorate.lib.rc import OcfError
 from quorate.lib.redact import redact
 from quorate.lib.system import systemd
@@ -56,7 +54,6 @@ from quorate.lib.untrusted import decode_dataclass
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
-CONNECT_TIMEOUT = 1.0
 QUERY_TIMEOUT = 3.0
 """Seconds for a reply from the sentinel, a DNS server, or an HAProxy that has another agent."""
 VERDICT_TIME = 0.6
@@ -69,17 +66,33 @@ can overload a small node, and then report their own timeouts."""
 LIVE_SHARE = 0.65
 """With recent evidence: the share of the time limit for the live checks."""
 DETAIL_SHARE = 0.45
-"""The share of the live checks' time for one that only adds detail to the sentinel's result."""
+"""The share of the live checks' time for a check that only adds detail to the sentinel's result."""
 HURRIED_SHARE = 0.05
 """With recent evidence: the share of the time limit for the live checks if a peer is sick or unclean. A check that
 takes longer is probably waiting for that peer."""
+QUICK_SHARE = 0.07
+"""The share of the time limit for the checks that only add detail to the results of a running sentinel."""
 FRESH_TIME = 7.0
 """Seconds to wait for the sentinel's next results."""
 FRESH_POLL_INTERVAL = 0.5
 OVERVIEW_LIFETIME = 2.0
 """Seconds by which the answers of Pacemaker and the sentinel may be older than the checks."""
-_LATE = Check(running=True, answers=None, problem="The check did not finish in time", late=True)
 _MEASURED_LATE = "The measurements did not finish in time"
+_NOT_DURING_FAULT = "Only the disks and the queues are measured during a fault; add --full"
+_CHEAP_READINGS = (capacity.Kind.DISK, capacity.Kind.QUEUE)
+
+
+class _Agents(Mapping[str, type[Agent]]):
+    """The agent classes by name. Each is imported on its first use, and most clusters use only a few."""
+
+    def __getitem__(self, name: str) -> type[Agent]:
+        return registry.load(name)
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(registry.CLASSES)
+
+    def __len__(self) -> int:
+        return len(registry.CLASSES)
 
 
 class _JobKind(Enum):
@@ -91,6 +104,7 @@ class _JobKind(Enum):
     ALIAS = auto()
     ADDRESS = auto()
     CAPACITY = auto()
+    DISKS = auto()
     CHANGE = auto()
 
 
@@ -104,33 +118,33 @@ _PACEMAKER = _JobKey(_JobKind.PACEMAKER)
 _SENTINEL = _JobKey(_JobKind.SENTINEL)
 _SYMPTOMS = _JobKey(_JobKind.SYMPTOMS)
 _CAPACITY = _JobKey(_JobKind.CAPACITY)
+_DISKS = _JobKey(_JobKind.DISKS)
 _CHANGE = _JobKey(_JobKind.CHANGE)
 _Results = dict[_JobKey, Any]
 
 
 def observe(host: Host, deadline: Deadline, evidence: Evidence = Evidence.FULL) -> Observation:
-    """Ask Pacemaker and the sentinel, check what they leave open, and return by *deadline* with what has arrived.
+    """Ask Pacemaker and the sentinel, run the remaining checks, and return the results that arrive by *deadline*.
 
     Call this as root, and without other threads. The services are checked even if Pacemaker is down.
     """
     nodes: list[Node] = []
     results: _Results = {}
     try:
-        # This comes first and alone, so that a node without CPU time for anything else still delivers it.
+        # Query Pacemaker and the sentinel before any check starts, so that even an overloaded node returns their
+        # answers.
         results |= _overview(host, deadline.share(0.6))
         asked_at = host.clock.monotonic()
         host.call_with_timeout(lambda: nodes.append(_load_node(host, evidence)), deadline.at_most(deadline.length / 2))
         node = nodes[0]
-        sentinel = results.get(_SENTINEL, SentinelStatus())
-        verdicts = _own_verdicts(node, sentinel) if evidence is Evidence.RECENT else {}
+        first_view = _observation_of(results)
+        verdicts = _own_verdicts(node, results.get(_SENTINEL, SentinelStatus())) if evidence is Evidence.RECENT else {}
         if evidence is Evidence.FRESH:
             verdicts = _await_verdicts(node, asked_at, deadline.share(0.4).within(FRESH_TIME))
         end = deadline.within(deadline.remaining() - VERDICT_TIME - REFRESH_TIME)
         if evidence is Evidence.RECENT:
             end = end.within(deadline.length * LIVE_SHARE)
-        first_view = _observation_of(results)
-        sick_peers = first_view.sick_peers()
-        missing = sick_peers.union(first_view.missing_nodes())
+        missing = first_view.sick_peers().union(first_view.missing_nodes())
         jobs = _jobs(node, end, evidence=evidence, verdicts=verdicts, missing=missing)
         for resource, job in address_jobs(node, first_view.crm_mon).items():
             jobs[_JobKey(_JobKind.ADDRESS, resource)] = job
@@ -141,10 +155,17 @@ def observe(host: Host, deadline: Deadline, evidence: Evidence = Evidence.FULL) 
         }
         spread = 0.0 if evidence is Evidence.RECENT else end.remaining() - CHECK_TIME
         seconds = end.remaining() + VERDICT_TIME
-        if evidence is Evidence.RECENT and sick_peers:
+        quick_jobs: dict[_JobKey, Job] = {}
+        quick_end = end.within(deadline.length * QUICK_SHARE)
+        if evidence is Evidence.RECENT and first_view.crm_mon and node.name in first_view.readiness:
+            quick_jobs = _quick_jobs(node, first_view, quick_end)
+            jobs |= quick_jobs
+        if evidence is Evidence.RECENT and first_view.sick_peers():
             seconds = min(seconds, deadline.length * HURRIED_SHARE)
-        results |= run_forked(jobs, seconds, spread)
-        if host.clock.monotonic() - asked_at > OVERVIEW_LIFETIME:
+        jobs = {key: at_normal_priority(job) for key, job in jobs.items()}
+        checked_at = host.clock.monotonic()
+        results |= run_forked(jobs, seconds, spread, limits=dict.fromkeys(quick_jobs, quick_end.remaining()))
+        if host.clock.monotonic() - (checked_at if quick_jobs else asked_at) > OVERVIEW_LIFETIME:
             results |= _overview(host, deadline.within(QUERY_TIMEOUT))
     except TimeoutError as cause:
         return replace(_observation_of(results), error=f"Reading the CIB {cause}", late=True)
@@ -154,9 +175,18 @@ def observe(host: Host, deadline: Deadline, evidence: Evidence = Evidence.FULL) 
     def results_of(kind: _JobKind) -> dict[str, Any]:
         return {key.resource: result for key, result in results.items() if key.kind is kind}
 
-    checks = {key.resource: results.get(key, _LATE) for key in jobs if key.kind is _JobKind.CHECK}
-    symptoms, error = results.get(_SYMPTOMS, ([], f"{node.name} did not get the other nodes' states in time"))
-    shortages, unmeasured = results.get(_CAPACITY, ([], [_MEASURED_LATE] if _CAPACITY in jobs else []))
+    checks = {key.resource: results.get(key, LATE) for key in jobs if key.kind is _JobKind.CHECK}
+    delegated = [key.resource for key in quick_jobs if key.kind is _JobKind.CHECK and checks[key.resource].late]
+    checks = {resource: check for resource, check in checks.items() if resource not in delegated}
+    if _SYMPTOMS in results:
+        symptoms, error = results[_SYMPTOMS]
+    elif quick_jobs:
+        symptoms, error = list(degraded_monitors(node.cib)), ""
+    else:
+        symptoms, error = [], f"{node.name} did not get the other nodes' states in time"
+    measurements = [results.get(key, ([], [_MEASURED_LATE])) for key in (_DISKS, _CAPACITY) if key in jobs]
+    warnings = [warning for found, _ in measurements for warning in found]
+    unmeasured = list(dict.fromkeys(cause for _, causes in measurements for cause in causes))
     overview = _observation_of(results)
     return replace(
         overview,
@@ -167,17 +197,18 @@ def observe(host: Host, deadline: Deadline, evidence: Evidence = Evidence.FULL) 
         aliases=results_of(_JobKind.ALIAS),
         peers=peers,
         addresses=results_of(_JobKind.ADDRESS),
-        shortages=shortages,
+        shortages=warnings,
         unmeasured=unmeasured,
         stand_ins=stand_ins_by_resource(node.cib, overview.majority),
         change=results.get(_CHANGE, Change()),
+        delegated=delegated,
     )
 
 
 def _load_node(host: Host, evidence: Evidence) -> Node:
-    node = Node(host, Request(), registry.BY_NAME)
+    node = Node(host, Request(), _Agents())
     if evidence is Evidence.FULL:
-        # Otherwise each API's child process would import keystoneauth1 again.
+        # Import the libraries before the fork. Otherwise each API's child process would import keystoneauth1 again.
         for service in node.services():
             if service.is_ours and isinstance(service.agent, Daemon):
                 preload(service.agent.readiness_module())
@@ -219,7 +250,7 @@ def _own_verdicts(node: Node, sentinel: SentinelStatus) -> dict[str, Readiness]:
 def _await_verdicts(node: Node, since: float, deadline: Deadline) -> dict[str, Readiness]:
     """Return the sentinel's successful checks that began after the monotonic time *since*, by resource id.
 
-    Waits until *deadline* for those of the ready instances, which costs the services less than another check.
+    Waits until *deadline* for the sentinel's next check of each ready instance. That is cheaper than a second check.
     """
     clock = node.host.clock
     while True:
@@ -265,17 +296,51 @@ def _jobs(
             jobs[_JobKey(_JobKind.PROXY, resource.id)] = partial(_check_foreign_proxy, node.host, deadline)
     if evidence is not Evidence.FRESH:
         limit = deadline.share(DETAIL_SHARE) if evidence is Evidence.RECENT else deadline
-        jobs[_CAPACITY] = partial(_shortages, node, services, limit)
+        jobs[_CAPACITY] = partial(_capacity_warnings, node, services, limit)
     return jobs
 
 
-def is_foreign_proxy(agent: str) -> bool:
-    """Return whether *agent*, such as ``systemd:haproxy``, runs HAProxy and is not ours."""
-    return agent.removesuffix(".service").endswith(f":{Haproxy.name}") and not agent.startswith(QUORATE)
+def _quick_jobs(node: Node, overview: Observation, deadline: Deadline) -> dict[_JobKey, Job]:
+    """Return cheap jobs that replace those of :func:`_jobs`, for a *node* on which a sentinel runs.
+
+    If a check has no result by *deadline*, its instance is judged by the sentinel's verdict.
+    """
+    services = [service for service in node.services() if service.is_ours and node.source is Source.CIB]
+    verdicts = overview.readiness[node.name]
+    instances = {
+        instance.resource: instance
+        for instance in (overview.pacemaker.instances if overview.pacemaker else ())
+        if instance.node == node.name
+    }
+    degraded = {symptom.resource for symptom in degraded_monitors(node.cib) if symptom.node == node.name}
+    has_fault = _shows_fault(overview)
+    jobs: dict[_JobKey, Job] = {
+        _SYMPTOMS: partial(_symptoms, node, services, simulate=not has_fault),
+        _DISKS: partial(_capacity_warnings, node, services, deadline, _CHEAP_READINGS),
+    }
+    if has_fault:
+        jobs[_CAPACITY] = lambda: [([], [_NOT_DURING_FAULT])]
+    else:
+        others = [kind for kind in capacity.Kind if kind not in _CHEAP_READINGS]
+        jobs[_CAPACITY] = partial(_capacity_warnings, node, services, deadline, others)
+    for service in services:
+        agent, resource = service.agent, service.resource.id
+        if isinstance(agent, Daemon) and not is_left_to_status(agent, instances.get(resource), verdicts.get(resource)):
+            agent.deadline = deadline
+            job = partial(quick_check, agent, node, verdicts.get(resource), is_degraded=resource in degraded)
+            jobs[_JobKey(_JobKind.CHECK, resource)] = job
+    return jobs
+
+
+def _shows_fault(overview: Observation) -> bool:
+    """Return whether a node is missing, or the sentinels report a sick node, a silent node or blocked clients."""
+    majority = overview.majority
+    is_suspect = majority is not None and any((majority.findings, majority.silent, majority.held_up))
+    return is_suspect or bool(overview.missing_nodes())
 
 
 def _ask_pacemaker(host: Host, deadline: Deadline) -> Iterator[Result]:
-    # This timeout ends first, so that crm_mon is not left behind.
+    # crm_mon's timeout ends just before the deadline, so that no crm_mon process is left behind.
     timeout = deadline.at_most(deadline.remaining() - 0.1)
     result = host.run(crm_mon.COMMAND, timeout=timeout, env=systemd.ENVIRONMENT)
     if result.rc != TIMED_OUT:
@@ -284,7 +349,7 @@ def _ask_pacemaker(host: Host, deadline: Deadline) -> Iterator[Result]:
 
 def _ask_sentinel(host: Host, deadline: Deadline) -> Iterator[SentinelStatus]:
     with suppress(HealthCheckError, ValueError):
-        with Connection(host, f"{RUN_DIR}/sentinel.sock", deadline.within(QUERY_TIMEOUT)) as connection:
+        with ProbeConnection(host, f"{RUN_DIR}/sentinel.sock", deadline.within(QUERY_TIMEOUT)) as connection:
             connection.send(b"status\n")
             reply = b""
             while not reply.endswith(b"\n"):
@@ -292,13 +357,20 @@ def _ask_sentinel(host: Host, deadline: Deadline) -> Iterator[SentinelStatus]:
         yield decode_dataclass(reply.decode(), SentinelStatus)
 
 
-def _symptoms(node: Node, services: list[Service]) -> Iterator[tuple[list[Symptom], str]]:
+def _symptoms(node: Node, services: list[Service], *, simulate: bool = True) -> Iterator[tuple[list[Symptom], str]]:
+    """Yield the problems that any node has published, and an error or "".
+
+    With *simulate*, also run Pacemaker's scheduler to find the resources that have no other node to run on.
+    """
     try:
         clustered = [service.agent for service in services if isinstance(service.agent, Clustered)]
         published = [symptom for agent in clustered for symptom in published_symptoms(agent)]
         symptoms = [*published, *degraded_monitors(node.cib)]
         yield symptoms, ""
-        # A second result, so that a slow scheduler costs only this warning.
+        if not simulate:
+            return
+        # Yield the simulation's result separately, so that a slow scheduler cannot delay the problems that were yielded
+        # above.
         run = partial(node.host.run, timeout=QUERY_TIMEOUT + 1, env=systemd.ENVIRONMENT)
         with suppress(Failed):
             causes = stranded.find(run, QUERY_TIMEOUT)
@@ -308,142 +380,30 @@ def _symptoms(node: Node, services: list[Service]) -> Iterator[tuple[list[Sympto
         yield [], redact(f"{node.name} cannot read the state of the other nodes: {cause}")
 
 
-def _shortages(node: Node, services: list[Service], deadline: Deadline) -> Iterator[tuple[list[Shortage], list[str]]]:
-    """Yield what will run out and what was not measured, again after each finding, because the next one may hang."""
+def _capacity_warnings(
+    node: Node, services: list[Service], deadline: Deadline, kinds: Collection[capacity.Kind] = tuple(capacity.Kind)
+) -> Iterator[tuple[list[CapacityWarning], list[str]]]:
+    """Yield the capacity warnings and what was not measured.
+
+    Both lists are yielded again after each finding, because the next measurement may hang.
+    """
     agents = {service.resource.id: service.agent for service in services}
     for agent in agents.values():
         agent.deadline = deadline
-    shortages: list[Shortage] = []
+    warnings: list[CapacityWarning] = []
     unmeasured: list[str] = []
-    for entry in chain(capacity.last_backup(node.cib), capacity.measure(list(agents.values()))):
+    backups = capacity.last_backup(node.cib) if capacity.Kind.BACKUP in kinds else []
+    for entry in chain(backups, capacity.measure(list(agents.values()), kinds)):
         if isinstance(entry, capacity.Unmeasured):
             agent = agents[entry.resource]
-            # A stopped instance has a row of its own, or does not belong on this node.
+            # Report a failed measurement only for a running instance. A stopped instance has a row of its own, or does
+            # not belong on this node.
             if isinstance(agent, Daemon) and agent.processes.main():
                 unmeasured.append(redact(f"{entry.kind} of {entry.resource}: {entry.error}"))
         elif cause := entry.warning(node.host.clock.time()):
-            shortages.append(Shortage(entry.kind, entry.subject, cause, value=entry.value))
-            yield shortages, [*unmeasured, _MEASURED_LATE]
-    yield shortages, unmeasured
-
-
-def check(agent: Daemon, node: Node, missing: Collection[str] = (), *, brief: bool = False) -> Iterator[Check]:
-    """Run the live check of *agent* by its ``deadline``. Yield the verdict, and again whenever it has more detail.
-
-    A *brief* check becomes a full one if it finds a problem. The *missing* nodes are not contacted.
-    """
-    result = replace(_check_instance(agent, brief=brief), brief=brief)
-    yield result
-    if brief and result.running and result.problem and not result.late:
-        full = _check_instance(agent)
-        result = result if full.late else full
-        yield result
-    if not result.answers:
-        return
-    if (result.unverified or not result.problem) and (hindrance := _hindrance(agent)):
-        result = replace(result, hindrance=redact(hindrance))
-        yield result
-    if isinstance(agent, Clustered):
-        # Without a membership, the instance is only left out of the comparison.
-        with suppress(HealthCheckError, OcfError, OSError):
-            if view := agent.membership():
-                result = replace(result, cluster=view.cluster, members=list(view.members), member=view.own)
-                yield result
-    if result.unverified or not result.problem:
-        result = replace(result, peers=_reach_peers(agent, node, missing))
-        yield result
-        if brief and isinstance(agent, RabbitMQ):
-            # Each of the remaining questions would start an Erlang VM.
-            return
-        # Last, because it can take a second of CPU time and says nothing about clients.
-        if isinstance(agent, Clustered):
-            with suppress(HealthCheckError, OcfError):
-                result = replace(result, missing_safeguard=agent.missing_safeguard())
-                yield result
-        if isinstance(agent, RabbitMQ):
-            with suppress(OcfError):
-                yield replace(result, unreplicated=agent.unreplicated_queues())
-
-
-def _check_instance(agent: Daemon, *, brief: bool = False) -> Check:
-    process = None
-    try:
-        # During maintenance, no monitor adopts a server that was restarted by hand.
-        process = agent.processes.main() or next(iter(agent.servers_on_data()), None)
-        if isinstance(agent, Clustered):
-            agent.require_not_diverged()
-        if process is None:
-            return Check(running=False, answers=False, problem="The service is not running")
-        if process.stopped:
-            return Check(running=False, answers=False, problem=f"{process.comm} (pid {process.pid}) is suspended")
-        replication = agent.inspect_briefly() if brief else agent.inspect()
-        servers = agent.servers(agent.check_deadline()) if isinstance(agent, Haproxy) else []
-        ignored = redact("; ".join(agent.params.ignored))
-        return Check(
-            running=True,
-            answers=True,
-            problem=ignored,
-            replication=replication,
-            unverified=bool(ignored),
-            backends=list(map(_backend, servers)),
-        )
-    except LoginRefused as error:
-        # Clients have their own accounts, so this says nothing about them.
-        return Check(running=True, answers=None, problem=redact(error.detail))
-    except HealthCheckError as error:
-        if error.timed_out and agent.deadline.remaining() < 0.05:
-            return replace(_LATE, problem=redact(f"{_LATE.problem}: {error.detail}"))
-        cause = ""
-        if error.timed_out:
-            cause, _ = agent.processes.explain_timeout(agent.host.clock.time())
-        detail = f"{cause}: {error.detail}" if cause else error.detail
-        return Check(running=True, answers=isinstance(error, SqlError), problem=redact(detail))
-    except Diverged as error:
-        return Check(running=bool(process), answers=bool(process), problem=redact(error.reason), diverged=True)
-    except OcfError as error:
-        if isinstance(error, ControlError) and _lacked_time(error, agent.deadline):
-            return replace(_LATE, problem=redact(f"{_LATE.problem}: {error.reason}"))
-        return Check(
-            running=True,
-            answers=True,
-            problem=redact(error.reason),
-            joining=isinstance(error, Joining),
-            unverified=isinstance(error, Unverified),
-            lacks_credentials=isinstance(error, NoCredentials),
-        )
-    except Exception as error:
-        return Check(running=True, answers=None, problem=redact(f"The check failed: {type(error).__name__}: {error}"))
-
-
-def _lacked_time(error: ControlError, deadline: Deadline) -> bool:
-    """Return whether RabbitMQ's tool was too slow, or the broker had less than its usual time to answer."""
-    return error.status in (TIMED_OUT, TOOL_TIMED_OUT) or (error.status == EX_TEMPFAIL and deadline.length < TIMEOUT)
-
-
-def _backend(server: haproxy.Server) -> Backend:
-    if server.is_up:
-        problem = "" if server.weight else NO_WEIGHT
-    elif server.status.startswith("DOWN"):
-        problem = f"DOWN ({server.check.removeprefix('* ')})"
-    else:
-        problem = server.status
-    return Backend(
-        name=server.backend,
-        service=server.service,
-        server=server.name,
-        problem=problem,
-        is_writer=bool(server.is_writer),
-        account_error=server.account_error,
-    )
-
-
-def _hindrance(agent: Daemon) -> str:
-    try:
-        return agent.hindrance()
-    except SqlError as error:
-        return f"Cannot list the waiting sessions: {error.detail}"
-    except (HealthCheckError, OcfError):
-        return ""
+            warnings.append(CapacityWarning(entry.kind, entry.subject, cause, value=entry.value))
+            yield warnings, [*unmeasured, _MEASURED_LATE]
+    yield warnings, unmeasured
 
 
 def _check_foreign_proxy(host: Host, deadline: Deadline) -> Iterator[Check]:
@@ -455,7 +415,7 @@ def _check_foreign_proxy(host: Host, deadline: Deadline) -> Iterator[Check]:
         if error.timed_out:
             yield Check(running=True, answers=False, problem=f"HAProxy hangs: {error.detail}")
     else:
-        yield Check(running=True, answers=True, backends=list(map(_backend, servers)))
+        yield Check(running=True, answers=True, backends=list(map(as_backend, servers)))
 
 
 def _read_records(agent: DnsAlias, cib: Element) -> Iterator[Records]:
@@ -481,17 +441,3 @@ def _colocated_with(cib: Element, resource: str) -> list[str]:
     others = {colocation.get("with-rsc") for colocation in cib.iter("rsc_colocation") if colocation.get("rsc") in own}
     targets = [element for element in cib.iterfind("configuration/resources//*[@id]") if element.get("id") in others]
     return [primitive.attrib["id"] for target in targets for primitive in target.iter("primitive")]
-
-
-def _reach_peers(agent: Daemon, node: Node, missing: Collection[str]) -> dict[str, bool]:
-    """Connect to the service on the other nodes. Their own checks use the loopback interface and miss a firewall."""
-    endpoint = agent.listens_on()
-    addresses = {name: node_addresses[0] for name, node_addresses in node.addresses.items() if node_addresses}
-
-    def reaches(name: str) -> bool:
-        return bool(endpoint and accepts(agent.host, (addresses[name], endpoint[1]), CONNECT_TIMEOUT))
-
-    # A service may be bound to another network than Corosync's, and is then assumed to be so on all nodes.
-    if node.name not in addresses or not reaches(node.name):
-        return {}
-    return {name: reaches(name) for name in addresses if name != node.name and name not in missing}

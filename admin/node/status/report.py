@@ -14,26 +14,24 @@ from quorate.admin.node.doctor import queues
 from quorate.admin.node.doctor.resources import QUORATE
 from quorate.admin.node.status import activities, clients, sick_nodes, traffic, waiting
 from quorate.admin.node.status.addresses import with_address_tests, with_stand_in
+from quorate.admin.node.status.capacity_warnings import merge_warnings
 from quorate.admin.node.status.causes import with_root_causes
 from quorate.admin.node.status.findings import Majority
 from quorate.admin.node.status.indirect import Symptom
 from quorate.admin.node.status.model import Report
 from quorate.admin.node.status.observation import Check, Observation, Readiness
 from quorate.admin.node.status.rows import CLUSTER, ClusterState, Row, Verdict, cluster_row, for_command
-from quorate.admin.node.status.shortages import merge_shortages
 from quorate.agents import registry
 from quorate.agents.common.membership import Membership, separated
 from quorate.agents.common.rebuild import rebuild_command
-from quorate.agents.common.recovery import recovery_advice
+from quorate.agents.common.recovery import COMMAND as RECOVER
 from quorate.agents.sentinel.decide.reports import NOT_READY, READY
 from quorate.lib.cluster import crm_mon, stranded
 from quorate.lib.cluster.crm_mon import ClusterStatus, Instance, NodeState
 from quorate.lib.cluster.status_codes import Code
-from quorate.lib.errors import Failed
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.redact import redact
 
-_CHECKED_AGENTS = {QUORATE + name: agent for name, agent in registry.BY_NAME.items() if issubclass(agent, Daemon)}
 # Pacemaker's exit reason for crm_resource --fail, although the failure is real.
 _REPORTED = "Simulated failure"
 _READY_BY_SENTINEL = "ready (sentinel)"
@@ -58,14 +56,18 @@ class _NodeProblem:
         return f"The node is {self.state}"
 
 
+def _daemon_class(instance: Instance) -> type[Daemon] | None:
+    """Return our agent for *instance*, or None if the instance has another agent or one without a live check."""
+    name = instance.agent.removeprefix(QUORATE)
+    if not instance.agent.startswith(QUORATE) or name not in registry.CLASSES:
+        return None
+    agent = registry.load(name)
+    return agent if issubclass(agent, Daemon) else None
+
+
 def _cluster_view(observations: Sequence[Observation]) -> ClusterStatus | None:
     """Return Pacemaker's status, preferably from a partition with quorum and a DC, or None if no node has one."""
-    views = []
-    for observation in observations:
-        try:
-            views.append(crm_mon.parse(observation.crm_mon))
-        except (Failed, ValueError):
-            continue
+    views = [observation.pacemaker for observation in observations if observation.pacemaker]
     return max(views, key=lambda view: (view.quorate, bool(view.dc)), default=None)
 
 
@@ -83,7 +85,7 @@ def build_report(observations: Sequence[Observation], login_errors: Mapping[str,
         activities=tuple(activities.describe(change, report.rows)),
         findings=tuple(majority.findings),
         decisions=tuple(majority.decisions),
-        shortages=merge_shortages({observation.node: observation.shortages for observation in observations}),
+        shortages=merge_warnings({observation.node: observation.shortages for observation in observations}),
         unmeasured=tuple(f"{source.node}: {cause}" for source in observations for cause in source.unmeasured),
     )
 
@@ -107,7 +109,7 @@ def _judge(observations: Sequence[Observation], majority: Majority, login_errors
         resource_rows = _with_divergence(resource_rows, resource, by_node)
         rows += [
             *resource_rows,
-            *_hindrance_rows(resource, observations),
+            *_blocker_rows(resource, observations),
             *_safeguard_rows(resource, observations),
             *_membership_rows(resource, resource_rows, by_node),
         ]
@@ -132,7 +134,7 @@ def _judge(observations: Sequence[Observation], majority: Majority, login_errors
         cause = next(observation.error for observation in observations if observation.crm_mon)
         advice = "try again, or name every node with --host"
         rows.append(cluster_row(ClusterState.UNKNOWN, Verdict.UNKNOWN, Code.CHECK_LATE, cause, advice))
-    checked = tuple(observation.node for observation in observations if observation.checks)
+    checked = tuple(observation.node for observation in observations if observation.checks or observation.delegated)
     return Report(
         rows=tuple(rows),
         unavailable=tuple(unavailable),
@@ -147,7 +149,7 @@ def _judge(observations: Sequence[Observation], majority: Majority, login_errors
 
 
 def _with_sentinels_reasons(view: ClusterStatus, observations: Mapping[str, Observation]) -> ClusterStatus:
-    """Replace the fixed text that Pacemaker records for a sentinel's report with its reason, where that is known."""
+    """Replace Pacemaker's fixed exit reason for a failure that a sentinel has reported with the sentinel's reason."""
     failures = []
     for failure in view.failures:
         own = observations.get(failure.node)
@@ -159,13 +161,16 @@ def _with_sentinels_reasons(view: ClusterStatus, observations: Mapping[str, Obse
 
 
 def _readiness(observations: Mapping[str, Observation], resource: str, node: str) -> Readiness | None:
-    """Return the verdict of the sentinel on *node*, at first hand if possible."""
+    """Return the verdict of the sentinel on *node*, preferably as reported by that node and not by a peer."""
     sources = sorted(observations.values(), key=lambda observation: observation.node != node)
     return next((source.readiness[node].get(resource) for source in sources if node in source.readiness), None)
 
 
 def _membership_rows(resource: str, rows: Sequence[Row], observations: Mapping[str, Observation]) -> Iterator[Row]:
-    """Yield a warning if a checked instance has fewer members than seem to work, while some were not checked."""
+    """Yield a warning if a database or broker has fewer members than working instances.
+
+    This applies only if some nodes were not checked, because those nodes may form a second cluster.
+    """
     working = [row.node for row in rows if not row.verdict]
     if all(node in observations for node in working):
         return
@@ -178,7 +183,10 @@ def _membership_rows(resource: str, rows: Sequence[Row], observations: Mapping[s
 
 
 def _symptoms(observations: Mapping[str, Observation], resource: str) -> dict[str, Symptom]:
-    """Return one known problem of *resource* on each node that has not checked it. A monitor's result comes last."""
+    """Return one known problem of *resource* for each node that has no live check of it.
+
+    A degraded monitor is returned only if no other problem is known.
+    """
     symptoms: dict[str, Symptom] = {}
     known = [symptom for observation in observations.values() for symptom in observation.symptoms]
     for symptom in sorted(known, key=lambda candidate: candidate.degraded):
@@ -188,8 +196,8 @@ def _symptoms(observations: Mapping[str, Observation], resource: str) -> dict[st
     return symptoms
 
 
-def _hindrance_rows(resource: str, observations: Sequence[Observation]) -> Iterator[Row]:
-    """Yield a warning for each instance on which some clients wait. Its own row stays OK, because it is ready."""
+def _blocker_rows(resource: str, observations: Sequence[Observation]) -> Iterator[Row]:
+    """Yield a warning for each instance on which some clients are blocked. The instance's own row stays OK."""
     for observation in observations:
         if resource in observation.checks and (cause := observation.checks[resource].hindrance):
             advice = "let the blocking session finish, or end it with KILL; a restart does not help"
@@ -219,14 +227,16 @@ def _safeguard_rows(resource: str, observations: Sequence[Observation]) -> Itera
 def _without_outdated_advice(view: ClusterStatus, row: Row, observations: Sequence[Observation]) -> Row:
     """Return *row* without an exit reason's advice to start without absent nodes, unless that is still needed.
 
-    Pacemaker keeps an exit reason after its cause has gone, and that start gives up what only those nodes have.
+    Pacemaker keeps an exit reason after its cause has gone. Following outdated advice could discard data that only the
+    absent nodes have.
     """
-    cause = row.cause.removesuffix(recovery_advice(row.resource))
+    if row.cause.split()[-2:] != [RECOVER, row.resource]:
+        return row
+    # Remove the last sentence of the exit reason, which advises the command quorate-recover.
+    cause = row.cause.rpartition(". ")[0]
     peers = {name for observation in observations for name in observation.peers.get(row.resource, ())}
     present = {node.name for node in view.nodes if (node.online or node.pending) and not node.standby}
     is_running = any(instance.healthy and instance.node in present for instance in _instances(view, row.resource))
-    if cause == row.cause:
-        return row
     if (absent := ", ".join(sorted(peers - present))) and not is_running:
         remaining = " or ".join(sorted(peers & present)) or "{node}"
         step = f"bring back {absent}, which is safest; if you cannot, run that command once, as root on {remaining}"
@@ -341,7 +351,8 @@ def _cluster_rows(view: ClusterStatus) -> Iterator[Row]:
             "No resource is configured",
             "load the configuration",
         )
-    # Without a device, the operator has chosen `fencing: none`, about which the generator warns.
+    # Disabled fencing is a problem only if there is a fence device. Otherwise the topology has `fencing: none`, about
+    # which the generator warns.
     has_device = any(instance.agent.startswith("stonith:") for instance in view.instances)
     if has_device and view.options.get("stonith-enabled") == "false":
         cause = "Fencing is disabled, so a hung or partitioned node can cause a split brain"
@@ -353,7 +364,7 @@ def _cluster_rows(view: ClusterStatus) -> Iterator[Row]:
             "crm_attribute --name stonith-enabled --update true",
         )
     for device, host in sorted(view.failing_devices):
-        # The row has no node, because the one that monitors the device is not at fault.
+        # The row names no node, because the node that monitors the device is not at fault.
         cause = f"The fence device {device} does not work from {host}. {_last_reason(view, device, host)}".strip()
         advice = f"read the errors of pacemaker-fenced in pacemaker.log on {for_command(host, 'that node')}"
         yield cluster_row(ClusterState.UNFENCED, Verdict.WARNING, Code.FENCE_DEVICE_FAILS, cause, advice)
@@ -386,7 +397,7 @@ def _node_problem(view: ClusterStatus, node: NodeState) -> _NodeProblem | None:
             f"its fencing has failed, so repair the fence device or switch the node off. {_CONFIRM_OFF}",
         )
     if node.unclean:
-        # Without --verbose, the history leaves out the attempts that have failed.
+        # The advice includes --verbose, because the fencing history otherwise leaves out the attempts that have failed.
         return _NodeProblem(
             ClusterState.UNCLEAN,
             Code.NODE_UNCLEAN,
@@ -427,7 +438,7 @@ def _active_rows(view: ClusterStatus, resource: str, observations: Mapping[str, 
             yield row.failing(Verdict.WARNING, Code.PORT_UNREACHABLE, cause, _ASK_THE_NODE)
         elif not check and not row.verdict and (symptom := _symptoms(observations, resource).get(node)):
             yield from _with_symptom(row, symptom, readiness)
-        elif check or row.verdict or instance.agent not in _CHECKED_AGENTS:
+        elif check or row.verdict or not _daemon_class(instance):
             yield row
         else:
             yield _without_check(row, instance, observation, readiness)
@@ -437,19 +448,21 @@ def _without_check(row: Row, instance: Instance, observation: Observation | None
     """Judge a started instance whose live check has not run or not finished, and of which no problem is known."""
     late = observation.checks.get(row.resource) if observation else None
     is_ready = readiness is not None and readiness.state == READY
-    if observation and not late:
+    is_delegated = observation is not None and row.resource in observation.delegated
+    if observation and not late and not is_delegated:
         unchecked = _not_checked(row.resource, row.node, row.pacemaker, observation)
         return replace(unchecked, replication=_READY_BY_SENTINEL if is_ready else "", age=row.age)
     if is_ready:
-        return replace(row, replication=_READY_BY_SENTINEL)
+        return replace(row, replication=_READY_BY_SENTINEL, answers=True if is_delegated else None)
     if late:
         step = "try again with --timeout 60; if the check still does not finish, read the service's log on {node}"
         return row.failing(Verdict.UNKNOWN, Code.CHECK_LATE, late.problem, step)
-    if _CHECKED_AGENTS[instance.agent].readiness_interval:
+    agent = _daemon_class(instance)
+    if readiness or (agent and agent.readiness_interval):
         cause = readiness.reason if readiness else "Not checked: no sentinel reports whether it is ready"
         if not instance.managed:
             return row.failing(Verdict.UNKNOWN, Code.MAINTENANCE, cause, _END_MAINTENANCE)
-        return row.failing(Verdict.UNKNOWN, Code.NOT_VERIFIED, cause, "run quorate-status on {node}")
+        return row.failing(Verdict.UNKNOWN, Code.NOT_VERIFIED, cause, "run quorate-status --full on {node}")
     return row
 
 
@@ -460,14 +473,18 @@ def _stopped_rows(view: ClusterStatus, resource: str) -> list[Row]:
         return []
     active = {instance.node for instance in instances if instance.node}
     idle = [node.name for node in view.nodes if node.name not in active and not node.remote]
-    # crm_mon does not say where an instance should run. A clone with one per node belongs on the remaining nodes.
+    # crm_mon does not say where a stopped instance should run. If a clone has as many stopped instances as nodes
+    # without an instance, assign one to each of those nodes.
     if len(idle) == len(stopped) and stopped[0].clone:
         return [_stopped_row(view, stopped[0], node) for node in idle]
     return [_stopped_row(view, stopped[0], node="")]
 
 
 def _is_out_of_service(readiness: Readiness, check: Check | None) -> bool:
-    """Return whether the sentinel's verdict counts against an instance. A full *check* is newer, but steers nothing."""
+    """Return whether the sentinel's verdict makes an instance unusable.
+
+    A full *check* is newer and overrides the verdict, unless the sentinel has withdrawn the instance.
+    """
     return readiness.withdrawn or (readiness.state == NOT_READY and (check is None or check.brief))
 
 
@@ -476,7 +493,8 @@ def _not_ready(row: Row, readiness: Readiness, symptom: Symptom | None) -> Row:
         step = "wait: it gets its clients back within seconds"
         return row.failing(Verdict.WARNING, Code.WITHDRAWN, "It is ready again, but still withdrawn", step)
     cause = readiness.reason
-    # The sentinel sees that a client fails. Unlike the monitor, it does not look for a cause such as overload.
+    # Append the monitor's message. The sentinel only sees that requests fail, but the monitor also looks for a cause
+    # such as overload.
     if symptom and cause not in symptom.problem:
         cause += f". {symptom.problem}"
     if symptom and symptom.joining:
@@ -504,7 +522,8 @@ def _check_of(observations: Mapping[str, Observation], resource: str, node: str)
     """Return the instance's own check, which counts as failed if no other node can connect to it."""
     own = observations[node].checks.get(resource) if node in observations else None
     if own and own.peers and (peers := _cannot_connect(observations, resource, node)):
-        # The checks are not simultaneous, so the service may also have just started.
+        # The nodes' checks are not simultaneous, so the peers may also have failed because the service has just
+        # started.
         return Check(True, True, f"It answers locally, but not to {peers}")
     return own
 
@@ -539,7 +558,7 @@ def _last_reason(view: ClusterStatus, resource: str, node: str) -> str:
     reason = redact(failures[-1].reason or str(failures[-1])) if failures else ""
     standard, _, unit = _instances(view, resource)[0].agent.partition(":")
     if standard == "systemd" and reason not in ("", _REPORTED):
-        # Pacemaker passes on only the job's result, such as "failed".
+        # For a systemd resource, Pacemaker passes on only the result of systemd's job, such as "failed".
         return f"Unit {unit}: {reason}; the cause is in: journalctl -u {for_command(unit, 'UNIT')}"
     return "Reported by the sentinel or an operator; see quorate-sentinel status" if reason == _REPORTED else reason
 
@@ -549,7 +568,7 @@ def _pacemaker_state(instance: Instance) -> str:
         return "blocked"
     if instance.failed:
         return "FAILED"
-    # A first monitor is pending for as long as another operation delays it.
+    # Ignore a pending first monitor, which stays pending for as long as another operation delays it.
     if instance.pending and instance.pending != "Monitoring":
         return instance.pending
     return instance.role
@@ -613,7 +632,7 @@ def _step_after_check(instance: Instance, check: Check) -> str:
         return "run quorate-doctor on {node}"
     if check.joining:
         return _WAIT_FOR_JOIN
-    if instance.agent not in _CHECKED_AGENTS:
+    if not _daemon_class(instance):
         target = for_command(instance.clone or instance.resource, "RESOURCE")
         return f"its agent does not notice this, so run: crm_resource --restart --resource {target} --node {{node}}"
     if check.answers:

@@ -72,14 +72,14 @@ class Row:
 
     Attributes:
         node: Empty for an instance that runs nowhere.
-        pacemaker: Its state according to Pacemaker, such as ``Started``, or a ClusterState.
-        answers: Whether it responded to the live check. None if it was not checked.
+        pacemaker: The instance's state according to Pacemaker, such as ``Started``, or a ClusterState.
+        answers: Whether the instance responded to the live check. None if it was not checked.
         verdict: WARNING if clients cannot rely on this instance, UNKNOWN if that could not be verified.
         advice: The next step, with the placeholders ``{resource}`` and ``{node}``.
         affected_by: The :attr:`label` of the row that has the root cause, if this row's problem only follows from it.
-        withdrawn: Whether its sentinel has taken it out of HAProxy and the DNS aliases.
+        withdrawn: Whether the sentinel has taken the instance out of HAProxy and the DNS aliases.
         concerns: In a node's warning about an instance that clients can still use, the resource of that instance.
-        age: The seconds since its sentinel's successful check began, unless the full live check has replaced that.
+        age: The seconds since the sentinel's successful check began, unless a full live check has replaced that result.
         code: The kind of the cause. None if the row is OK.
     """
 

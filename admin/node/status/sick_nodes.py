@@ -1,4 +1,4 @@
-"""Name the node that the majority of the sentinels finds sick, and attribute to it what the others suffer. No I/O.
+"""Name the node that most sentinels find sick, and list the other nodes' symptoms as its consequences. No I/O.
 
 Invariants: no node counts as sick on the report of only one other node. A past decision changes no verdict. A dead
 process on a healthy node, and diverged data anywhere, remain root causes.
@@ -58,7 +58,10 @@ def agreed(observations: Sequence[Observation]) -> Majority:
 
 
 def _is_confirmed(finding: Finding, documents: Mapping[str, Majority]) -> bool:
-    """Return whether most of the sentinels that were asked name that node. Its own denial does not count."""
+    """Return whether most sentinels that answered also find the node of *finding* sick.
+
+    A denial by that node's own sentinel does not count.
+    """
     agreeing = {
         reporter
         for reporter, document in documents.items()
@@ -70,7 +73,7 @@ def _is_confirmed(finding: Finding, documents: Mapping[str, Majority]) -> bool:
 
 
 def without_sick_claims(observations: Sequence[Observation], majority: Majority) -> list[Observation]:
-    """Return *observations* without what a sick node says about the others, if a healthy node has answered."""
+    """Return *observations* without a sick node's reports about the other nodes, if a healthy node has answered."""
     sick = {finding.node for finding in majority.findings if finding.is_about_node}
     if not any(observation.crm_mon for observation in observations if observation.node not in sick):
         return list(observations)
@@ -91,7 +94,7 @@ def _only_about_itself(observation: Observation) -> Observation:
 
 
 def with_finding(row: Row, instance: Instance, majority: Majority) -> Row:
-    """Return the *row* of a resource such as *instance*, which is not usable if the majority says so."""
+    """Return *row* as a warning if most sentinels find its node, or the service of *instance* there, sick."""
     if row.verdict in (Verdict.WARNING, Verdict.CRITICAL) and row.code is not Code.WITHDRAWN:
         return row
     for finding in majority.findings:
@@ -131,7 +134,7 @@ def _advice(finding: Finding) -> str:
 
 
 def can_hold_up(finding: Finding, service: str) -> bool:
-    """Return whether the instances of *service* on the other nodes depend on what is sick."""
+    """Return whether *service* on the other nodes depends on the sick node or service in *finding*."""
     if service not in registry.CLASSES:
         return False
     is_clustered = issubclass(registry.load(service), Clustered)
@@ -161,12 +164,12 @@ def with_sick_nodes(
             return finding.is_about_node or row.code in (_code(finding), Code.ADDRESS_STAND_IN)
         check = observations[row.node].checks.get(resource) if row.node in observations else None
         is_running = check.running if check else bool(row.concerns) or row.pacemaker in ACTIVE_ROLES
-        # An error that only this instance answers with is its own.
+        # If only this instance answers with an error, the sick node is not the cause.
         is_shared = resource in unavailable or services[resource] in majority.held_up
         return is_running and can_hold_up(finding, agents[resource]) and (is_shared or not row.answers)
 
     result = list(rows)
-    # Pacemaker's state says more about a node that has left.
+    # Add no row for a node that has left the cluster, because its state in Pacemaker is more informative.
     remaining = {node.name for node in view.nodes if node.online and not node.unclean and not node.standby}
     # A finding about the whole node also explains those about its services.
     for finding in sorted(majority.findings, key=lambda finding: not finding.is_about_node):
@@ -186,7 +189,10 @@ def with_sick_nodes(
 
 
 def held_up_resources(view: ClusterStatus, rows: Sequence[Row], majority: Majority) -> Iterator[str]:
-    """Yield the resources whose clients wait, if most instances fail their checks too. One slow check is no outage."""
+    """Yield the resources whose clients are blocked on all members, if most instances also fail their checks.
+
+    One slow check is not an outage.
+    """
     services = {instance.resource: service_of(instance) for instance in view.instances}
     for resource, service in services.items():
         active = [row for row in rows if row.resource == resource and row.pacemaker in ACTIVE_ROLES]

@@ -11,6 +11,7 @@ from quorate.admin.node.status.diagnosis import Cause, name_rows
 from quorate.admin.node.status.findings import Decision, Finding, Step
 from quorate.admin.node.status.rows import CLUSTER, Row, Verdict
 from quorate.lib.cluster import crm_mon
+from quorate.lib.table import aligned
 
 WIDTH = 80
 """The columns that the table of the nodes may use."""
@@ -112,11 +113,11 @@ def node_table(nodes: Sequence[NodeSummary], causes: Sequence[Cause]) -> list[st
         cells.append([node.state, *instances, ",".join(node.roles) or "-", code])
     room = WIDTH - sum(max(map(len, column)) + 2 for column in zip(header, *cells, strict=True))
     lines = [[_shortened(node.name, room), *line] for node, line in zip(nodes, cells, strict=True)]
-    return _aligned(["NODE", *header], lines)
+    return _table(["NODE", *header], lines)
 
 
 def _shortened(name: str, width: int) -> str:
-    """Keep both ends, because host names differ either in their first part or in a final number."""
+    """Shorten a host name in the middle, because host names differ in their first part or in a final number."""
     if len(name) <= width:
         return name
     tail = (width - 1) // 3
@@ -133,15 +134,17 @@ def resource_table(rows: Sequence[Row]) -> list[str]:
 
 
 def matrix(title: str, columns: Sequence[str], cells: Mapping[str, Mapping[str, str]]) -> list[str]:
-    """Return a table with a line for each key of *cells*. The cell of the column "" fills the gaps of its line."""
+    """Return a table with a line for each key of *cells*.
+
+    A line's cell with the column name "" is the default for the line's missing cells.
+    """
     lines = [[name, *(line.get(column, line.get("", "-")) for column in columns)] for name, line in cells.items()]
-    return _aligned([title, *columns], lines)
+    return _table([title, *columns], lines)
 
 
-def _aligned(header: Sequence[str], lines: Sequence[Sequence[str]]) -> list[str]:
+def _table(header: Sequence[str], lines: Sequence[Sequence[str]]) -> list[str]:
     """Return an empty line and a table, or nothing if there are no *lines*."""
-    widths = [max(map(len, column)) for column in zip(header, *lines, strict=True)]
-    return ["", *("  ".join(map(str.ljust, line, widths)).rstrip() for line in (header, *lines))] if lines else []
+    return ["", *aligned([header, *lines])] if lines else []
 
 
 def _cell(row: Row) -> str:

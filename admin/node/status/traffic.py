@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from quorate.admin.node.doctor.resources import QUORATE
-from quorate.admin.node.status.observation import NO_WEIGHT, Backend, Observation, Records
-from quorate.admin.node.status.observe import is_foreign_proxy
+from quorate.admin.node.doctor.resources import QUORATE, is_foreign_proxy
+from quorate.admin.node.status.observation import Backend, Observation, Records
 from quorate.admin.node.status.rows import ClusterState, Row, Verdict, cluster_row, for_command
 from quorate.agents.common.sql_monitor import REPAIR
 from quorate.agents.registry import service_name
@@ -30,8 +29,8 @@ def _servers(observation: Observation) -> dict[str, list[Backend]]:
 def servers_in_use(observation: Observation) -> dict[str, list[str]]:
     """Return the nodes to which the node's HAProxy sends new connections, by the name of the backend's service.
 
-    For a database, that is the chosen or else the first usable server of its majority backend, or else of its main
-    one, as in the haproxy.cfg that ``quorate config render`` writes.
+    For a database, that is one server: the chosen writer, or else the first usable server. It is taken from the
+    majority backend, or else from the main backend, as in the haproxy.cfg that ``quorate config render`` writes.
     """
     used = {}
     for service, servers in _servers(observation).items():
@@ -107,7 +106,10 @@ def warnings(view: ClusterStatus, rows: Sequence[Row], observations: Sequence[Ob
 
 
 def _proxies_without_server(available: set[str], observations: Sequence[Observation]) -> Iterator[Row]:
-    """Consider only the *available* services. Any other makes the verdict CRITICAL already, with a better cause."""
+    """Yield a row for each proxy that has no server for one of the *available* services.
+
+    An unavailable service already makes the verdict CRITICAL, with a more precise cause.
+    """
     for observation in observations:
         for service, servers in _servers(observation).items():
             if service in available and all(server.problem for server in servers):
@@ -156,9 +158,9 @@ def _proxy_problems(ready: set[tuple[str, str]], observations: Sequence[Observat
                     cause = f"Its HAProxy does not use {service} on {server.server}, which is ready: {server.problem}"
                     target = f"{for_command(service, 'BACKEND')}/{for_command(server.server, 'SERVER')}"
                     advice = "if this lasts, check the connection from {node} to that server, and its haproxy.cfg"
-                    if server.problem.startswith(("MAINT", "DRAIN")):
+                    if server.is_disabled:
                         advice = f"send 'set server {target} state ready' to its admin socket"
-                    elif server.problem == NO_WEIGHT:
+                    elif server.is_withdrawn:
                         advice = "wait a few seconds; if this lasts, for example in maintenance, send "
                         advice += f"'set server {target} weight 100%' to the admin socket on {{node}}"
                     yield _misrouted(cause, advice, node=observation.node)
@@ -179,7 +181,7 @@ def _steering_problems(view: ClusterStatus) -> Iterator[Row]:
 def _silent_sentinels(
     view: ClusterStatus, ready: set[tuple[str, str]], observations: Sequence[Observation]
 ) -> Iterator[Row]:
-    """Yield a row for each sentinel that is not heard. One that hears no majority is itself the one that is cut off."""
+    """Yield a row for each silent sentinel. If a sentinel hears no majority, blame that sentinel and not its peers."""
     members = [node.name for node in view.nodes if not node.remote and ("sentinel", node.name) in ready]
     advice = "check that {node} responds, has Corosync's key, and allows the readiness_port (UDP, by default 5404)"
     listeners: dict[str, list[str]] = {}

@@ -1,4 +1,4 @@
-"""Attribute the waiting of healthy nodes to a peer against which there is evidence. No I/O.
+"""Blame a sick peer, instead of the healthy nodes that only wait for that peer. No I/O.
 
 Invariant: a process that has exited, and an error that only one instance answers with, remain root causes.
 """
@@ -19,14 +19,14 @@ from quorate.lib.cluster.status_codes import Code
 
 _NODE_FAULTS = (Code.FENCING_FAILED, Code.NODE_UNCLEAN, Code.NODE_SICK, Code.NODE_UNRESPONSIVE, Code.LINK_SICK)
 _SYMPTOMS = (Code.CHECK_LATE, Code.REQUESTS_FAIL, Code.NO_SERVER, Code.MISROUTED, Code.MEMBERS_MISSING)
-"""Any sick node or service can cause these on the other nodes."""
+"""The codes that any sick node or service can cause on the other nodes."""
 _DELAYS = (Code.NO_ANSWER, Code.NOT_READY, Code.DEGRADED, Code.WITHDRAWN)
-"""A sick node or service can cause these in the instances that depend on it."""
+"""The codes that a sick node or service can cause in the instances that depend on it."""
 _LISTED_REQUESTS = 3
 
 
 def failing_requests(majority: Majority) -> list[LateRequest]:
-    """Return the sentinels' requests that have failed or been late for half of their window, and still are.
+    """Return the sentinels' requests that fail or are late now, and have been for half of the observation window.
 
     A member's check of itself is left out, because its result is that member's readiness.
     """
@@ -38,7 +38,7 @@ def failing_requests(majority: Majority) -> list[LateRequest]:
 
 
 def request_rows(view: ClusterStatus, rows: Sequence[Row], majority: Majority) -> Iterator[Row]:
-    """Yield what the sentinels' requests show before the majority has named a node, or if it names none."""
+    """Yield rows for the sentinels' failed or late requests that no finding of the majority explains yet."""
     explained = {row.node for row in rows if row.resource == CLUSTER and row.code in (*_NODE_FAULTS, Code.NODE_OFFLINE)}
     for node, witnesses in majority.unresponsive().items():
         if node not in explained:
@@ -88,7 +88,10 @@ def with_peers_as_causes(view: ClusterStatus, rows: Sequence[Row], majority: Maj
 
 
 def _culprits(view: ClusterStatus, rows: Sequence[Row], majority: Majority) -> Iterator[tuple[Row, Finding]]:
-    """Yield each root cause against which the peers have evidence, with what it concerns. Whole nodes come first."""
+    """Yield each root cause that the peers have evidence against, and a Finding with its node and service.
+
+    The rows about whole nodes come first.
+    """
     roots = [row for row in rows if row.verdict and not row.affected_by]
     for code in _NODE_FAULTS:
         yield from ((row, Finding(row.node)) for row in roots if row.resource == CLUSTER and row.code is code)

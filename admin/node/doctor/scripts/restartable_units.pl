@@ -18,7 +18,7 @@ sub is_restartable {
 }
 
 for my $unit (@units) {
-    # If a process has left its unit's cgroup, needrestart uses the name of the init script instead.
+    # If a process has left its unit's cgroup, needrestart 3.6 uses the name of the init script instead.
     my $init_script = $unit =~ s/\.service$//r;
     print "$unit\n" if is_restartable($unit) || is_restartable($init_script);
 }

@@ -15,7 +15,7 @@ from quorate.admin.node.doctor.network import NAMES, PORTS
 from quorate.admin.node.doctor.resources import Resource
 from quorate.lib.system import addresses
 from quorate.lib.system.host import Result
-from quorate.lib.system.listeners import Listener
+from quorate.lib.system.listeners import ListeningSocket
 from tests.support.doctor_node import ADDRESSES, GALERA, RABBITMQ, FakeNode, examine, summary
 
 CLUSTER_PORTS = (4567, 5672, 25672, 4369)
@@ -70,7 +70,7 @@ def test_a_single_node_needs_no_name(monkeypatch: pytest.MonkeyPatch) -> None:
 def cluster_node(name: str, *, listening: bool = True) -> FakeNode:
     node = FakeNode(GALERA, RABBITMQ, name=name)
     for port in CLUSTER_PORTS:
-        node.host.listening[port] = [Listener("0.0.0.0", 0, port)] if listening else []
+        node.host.listening[port] = [ListeningSocket("0.0.0.0", 0, port)] if listening else []
         for address in ADDRESSES.values():
             node.host.serve((address, port))
     return node
@@ -150,5 +150,5 @@ def test_a_port_in_use(
     node.host.files.put("/proc/200/cgroup", f"0::/system.slice/{unit}.service\n")
     node.host.files.put("/proc/200/fd/3")
     node.host.files.links["/proc/200/fd/3"] = "socket:[7]"
-    node.host.listening[port] = [Listener(address, uid, 7)]
+    node.host.listening[port] = [ListeningSocket(address, uid, 7)]
     assert summary(examine(PORTS, node)) == [(str(port), Severity.ERROR)] * conflict

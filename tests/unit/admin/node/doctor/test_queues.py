@@ -10,7 +10,7 @@ from quorate.admin.node.doctor.model import Severity
 from quorate.admin.node.doctor.node import Node, Request
 from quorate.admin.node.doctor.queues import QUEUES
 from quorate.admin.node.doctor.resources import Resource
-from quorate.admin.node.status.observe import check
+from quorate.admin.node.status.instance_check import check
 from quorate.agents import registry
 from quorate.agents.rabbitmq.agent import RabbitMQ
 from tests.support.doctor_node import RABBITMQ, FakeNode, examine

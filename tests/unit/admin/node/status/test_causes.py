@@ -22,11 +22,13 @@ DEAD = Check(running=False, answers=False, problem="It is dead")
 RECORDS = Records("compute.example", ["nova-api"], list(NODES))
 
 
+def _galera_server(backend: str, node: str, problem: str) -> Backend:
+    return Backend(backend, "galera", node, problem, is_withdrawn=problem == "weight 0")
+
+
 def proxy(**problems: str) -> Check:
     """Return an HAProxy that has *problems* with the database servers, by node."""
-    backends = [
-        Backend(name, "galera", n, problems.get(n, "")) for name in ("galera", "galera-majority") for n in NODES
-    ]
+    backends = [_galera_server(name, n, problems.get(n, "")) for name in ("galera", "galera-majority") for n in NODES]
     return replace(WORKS, backends=[*backends, *(Backend("keystone", "keystone", node) for node in NODES)])
 
 
@@ -103,7 +105,10 @@ def test_only_a_back_end_that_is_in_use_explains_a_failure(checks: dict[str, Che
 def test_generic_resources_are_told_apart() -> None:
     apis = {"aodh-api": WORKS, "barbican-api": WORKS}
     agents = AGENTS | dict.fromkeys(apis, "ocf:quorate:openstack-api")
-    servers = [Backend("aodh-api", "aodh-api", "n1", "weight 0"), Backend("aodh-api", "aodh-api", "n2")]
+    servers = [
+        Backend("aodh-api", "aodh-api", "n1", "weight 0", is_withdrawn=True),
+        Backend("aodh-api", "aodh-api", "n2"),
+    ]
     withdrawn = {**apis, "haproxy on n3": replace(WORKS, backends=servers)}
     assert roots(report({**withdrawn, "aodh-api on n1": FAILS}, agents=agents)) == ["aodh-api on n1"]
     assert "does not use aodh-api on n1, which is ready" in report(withdrawn, agents=agents).summary

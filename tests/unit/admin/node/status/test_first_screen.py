@@ -11,12 +11,12 @@ from dataclasses import replace
 import pytest
 
 from quorate.admin.node.status.activities import LOCK_FILE, MARKERS, Change, read_change
+from quorate.admin.node.status.capacity_warnings import CapacityWarning
 from quorate.admin.node.status.clients import ClientState
 from quorate.admin.node.status.findings import Finding, LateRequest, Majority, Step
 from quorate.admin.node.status.model import Report, Verdict
 from quorate.admin.node.status.observation import AddressTest, Backend, Check, Observation, Reach, Readiness
 from quorate.admin.node.status.report import build_report
-from quorate.admin.node.status.shortages import Shortage
 from quorate.agents.capacity import Kind
 from quorate.lib.cluster.status_codes import Code
 from tests.support.fake_host import FakeHost
@@ -28,7 +28,9 @@ WAITS = Check(running=True, answers=False, problem="It timed out")
 LATE = Check(running=True, answers=None, problem="The check did not finish in time", late=True)
 DEAD = Check(running=False, answers=False, problem="The service is not running")
 PROXY = replace(WORKS, backends=[Backend("galera", "galera", node) for node in NODES])
-WITHOUT_N3 = replace(WORKS, backends=[*PROXY.backends[:2], Backend("galera", "galera", "n3", "weight 0")])
+WITHOUT_N3 = replace(
+    WORKS, backends=[*PROXY.backends[:2], Backend("galera", "galera", "n3", "weight 0", is_withdrawn=True)]
+)
 HUNG = Finding("n3", evidence="Plain requests fail or are late", witnesses=["n1", "n2"])
 UNANSWERED = [LateRequest(observer, "n3", "galera", "plain", seconds=1.2) for observer in ("n1", "n2")]
 
@@ -123,7 +125,7 @@ def test_evidence_against_one_instance_outranks_the_waiting_of_its_peers() -> No
 
 def test_a_full_disk_comes_before_what_it_causes() -> None:
     view = pacemaker({"galera on n3": "Starting", "rabbitmq on n3": "Stopped"})
-    full = [Shortage(Kind.DISK, "/data", "The disk is full", value=1.0)]
+    full = [CapacityWarning(Kind.DISK, "/data", "The disk is full", value=1.0)]
     healthy = [seen(node, {"haproxy": WITHOUT_N3}, crm_mon=view) for node in NODES[:2]]
     sick = seen("n3", {"galera": DEAD, "rabbitmq": DEAD, "haproxy": WITHOUT_N3}, crm_mon=view, shortages=full)
     report = judge(*healthy, sick)
@@ -223,7 +225,7 @@ def test_only_a_lock_that_has_not_ended_counts() -> None:
 
 
 def test_the_table_fits_80_columns_with_long_names() -> None:
-    report = judge(seen("n1", shortages=[Shortage(Kind.CERTIFICATE, "/a.pem", "It expires")]))
+    report = judge(seen("n1", shortages=[CapacityWarning(Kind.CERTIFICATE, "/a.pem", "It expires")]))
     names = [f"controller-{number}.{'very-long-' * 6}example.org" for number in range(3)]
     nodes = tuple(replace(node, name=name, state="maintenance") for node, name in zip(report.nodes, names, strict=True))
     shortages = (replace(report.shortages[0], nodes=names[:1]),)

@@ -7,6 +7,7 @@ import os
 import signal
 import time
 from collections.abc import Iterator
+from dataclasses import replace
 from unittest.mock import Mock
 
 import pytest
@@ -14,9 +15,14 @@ import pytest
 from quorate.admin.node.status import observe
 from quorate.admin.node.status.forked import run_forked
 from quorate.admin.node.status.observation import Backend, Evidence, Observation, Readiness, Records
+from quorate.admin.node.status.report import build_report
 from quorate.agents.capacity import DAY, LAST_BACKUP, Kind
 from quorate.agents.common.clustered import Diverged
 from quorate.agents.galera.agent import Galera
+from quorate.agents.openstack.keystone import KeystoneApi
+from quorate.agents.rabbitmq.agent import RabbitMQ
+from quorate.lib.cluster.status_codes import Code
+from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import PID_FILE, RUN_DIR
 from quorate.lib.ocf.readiness import Unverified
 from quorate.lib.probes.tcp import HealthCheckError
@@ -26,6 +32,7 @@ from quorate.lib.system.host import Result
 from quorate.lib.system.process import PidRecord
 from tests.support.expiring_certificates import certificate
 from tests.support.fake_host import FakeCluster, FakeHost
+from tests.support.status_observations import crm_mon
 
 # pytest may have threads, but the children use none of their locks.
 pytestmark = pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
@@ -88,8 +95,11 @@ def test_a_node_reports_its_services_proxy_records_and_sentinel(
     assert found.error == ""
     assert found.crm_mon == "<r/>"
     assert found.checks["db"].replication == "Synced"
-    problems = {"n1": "", "n2": "DOWN (L4CON)", "n3": "weight 0"}
-    assert found.checks["proxy"].backends == [Backend("galera", "galera", *each) for each in problems.items()]
+    assert found.checks["proxy"].backends == [
+        Backend("galera", "galera", "n1"),
+        Backend("galera", "galera", "n2", "DOWN (L4CON)"),
+        Backend("galera", "galera", "n3", "weight 0", is_withdrawn=True),
+    ]
     assert found.aliases == {"dns": Records("db.example", ["db"], ["192.0.2.7", "n1"], ["n2"])}
     assert found.readiness == {"n2": {"db": Readiness("not ready", "A lock", True)}}
     assert found.reported == {"db": "reported"}
@@ -241,7 +251,7 @@ def test_a_node_reports_what_will_run_out(host: FakeHost, monkeypatch: pytest.Mo
     host.clock.sleep(2 * DAY)
     host.files.free_bytes = 10**8
     found = observed(host)
-    subjects = {shortage.kind: shortage.subject for shortage in found.shortages}
+    subjects = {warning.kind: warning.subject for warning in found.shortages}
     assert subjects == {Kind.BACKUP: "", Kind.CERTIFICATE: "/etc/sst.crt", Kind.DISK: "/var/lib/mysql"}
     assert found.unmeasured == ["certificate of db: /etc/missing.pem has no readable certificate"]
     assert found.checks["db"].problem == ""
@@ -266,3 +276,85 @@ def test_a_node_names_the_resource_of_an_address_that_has_a_stand_in(host: FakeH
     document = {"majority": {"stand_ins": {"2001:db8::1": "n2"}}}
     host.serve(f"{RUN_DIR}/sentinel.sock", json.dumps(document).encode() + b"\n")
     assert observed(host).stand_ins == {"vip": "n2"}
+
+
+def beside_sentinel(host: FakeHost, agent: str, state: str, *, managed: bool = True) -> None:
+    """Make the resource db a started instance of *agent*, for which the sentinel reports *state*."""
+    view = crm_mon().replace(":galera", f":{agent}").replace(" role=", f' managed="{str(managed).lower()}" role=')
+    host.commands["crm_mon"] = Result(0, view, "")
+    host.commands["cibadmin"] = Result(0, CIB.replace('"galera"', f'"{agent}"'), "")
+    serve_verdict(host, state=state, reason="The sentinel's reason")
+
+
+@pytest.mark.parametrize("agent", [KeystoneApi, RabbitMQ])
+@pytest.mark.parametrize(("state", "code"), [("ready", None), ("not ready", Code.NOT_READY)])
+def test_the_sentinels_verdict_replaces_an_expensive_check(
+    host: FakeHost, agent: type[Daemon], state: str, code: Code | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for method in ("inspect", "inspect_briefly"):
+        monkeypatch.setattr(agent, method, lambda _: "Checked live")
+    beside_sentinel(host, agent.name, state)
+    found = observed(host, evidence=Evidence.RECENT)
+    assert found.delegated == ["db"]
+    report = build_report([replace(found, symptoms=[])])
+    row = next(row for row in report.rows if (row.resource, row.node) == ("db", "n1"))
+    assert (row.code, row.cause) == (code, "The sentinel's reason" if code else "")
+    assert report.checked == ("n1",)
+
+
+def test_an_api_without_a_verdict_is_not_ok(host: FakeHost) -> None:
+    beside_sentinel(host, "keystone", "unknown")
+    report = build_report([replace(observed(host, evidence=Evidence.RECENT), symptoms=[])])
+    assert [row.code for row in report.problems if row.resource == "db"] == [Code.NOT_VERIFIED]
+
+
+def test_a_missing_process_outranks_the_sentinels_verdict(host: FakeHost) -> None:
+    beside_sentinel(host, "keystone", "ready")
+    host.files.remove(PID_FILE.path("db"))
+    assert observed(host, evidence=Evidence.RECENT).checks["db"].running is False
+
+
+def test_different_keys_outrank_the_sentinels_verdict(host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(KeystoneApi, "check_consistency", Mock(side_effect=OcfError(ERR_GENERIC, "The keys differ")))
+    beside_sentinel(host, "keystone", "ready")
+    assert observed(host, evidence=Evidence.RECENT).checks["db"].problem == "The keys differ"
+
+
+@pytest.mark.parametrize("error", [None, OcfError(ERR_GENERIC, "See probe_path")])
+def test_one_request_can_confirm_but_not_refute_the_degraded_monitor_of_an_api(
+    host: FakeHost, error: OcfError | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(KeystoneApi, "inspect_briefly", Mock(side_effect=error, return_value=""))
+    beside_sentinel(host, "keystone", "ready")
+    history = '<lrm_resource id="db"><lrm_rsc_op interval="60000" rc-code="190"/></lrm_resource>'
+    status = f'<status><node_state uname="n1">{history}</node_state></status></cib>'
+    host.commands["cibadmin"] = Result(0, CIB.replace('"galera"', '"keystone"').replace("</cib>", status), "")
+    report = build_report([observed(host, evidence=Evidence.RECENT)])
+    codes = [row.code for row in report.problems if "db" in (row.resource, row.concerns)]
+    assert codes == [Code.NOT_READY if error else Code.DEGRADED]
+
+
+def test_an_unmanaged_instance_gets_a_live_check(host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(KeystoneApi, "inspect", lambda _: "Checked live")
+    beside_sentinel(host, "keystone", "unknown", managed=False)
+    assert observed(host, evidence=Evidence.RECENT).checks["db"].replication == "Checked live"
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can raise a priority")
+def test_no_check_runs_at_a_raised_priority(host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Galera, "inspect", lambda _: str(os.nice(0)))
+    before = os.nice(0)
+    os.setpriority(os.PRIO_PROCESS, 0, -10)
+    try:
+        assert observed(host, evidence=Evidence.RECENT).checks["db"].replication == "0"
+    finally:
+        os.setpriority(os.PRIO_PROCESS, 0, before)
+
+
+def test_a_hung_check_leaves_its_instance_to_the_sentinel(host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Galera, "inspect_briefly", lambda _: signal.pause())
+    monkeypatch.setattr(observe, "QUICK_SHARE", 0.001)
+    beside_sentinel(host, "galera", "ready")
+    began = time.monotonic()
+    assert observed(host, 600, Evidence.RECENT).delegated == ["db"]
+    assert time.monotonic() - began < 60

@@ -13,12 +13,14 @@ from click.testing import CliRunner
 
 from quorate.admin.node.doctor.node import Node, Request
 from quorate.admin.node.doctor.resources import Resource
-from quorate.admin.node.status.command import MEMBERS, OBSERVE, collect, main, show
+from quorate.admin.node.status.capacity_warnings import CapacityWarning
+from quorate.admin.node.status.collection import MEMBERS, OBSERVE
+from quorate.admin.node.status.command import collect, main, show
+from quorate.admin.node.status.findings import Majority
 from quorate.admin.node.status.indirect import Symptom, degraded_monitors, published_symptoms
 from quorate.admin.node.status.model import Report, Verdict
 from quorate.admin.node.status.observation import Backend, Check, Evidence, Observation, Readiness, Records
 from quorate.admin.node.status.report import build_report
-from quorate.admin.node.status.shortages import Shortage
 from quorate.admin.workstation.deploy.cluster.pacemaker import Pacemaker, is_chosen
 from quorate.agents import registry
 from quorate.agents.capacity import Kind
@@ -118,7 +120,7 @@ def test_published_states_are_symptoms() -> None:
     for node, state in zip(NODES, ("run:u", "transfer:u", "wait:u:9:normal"), strict=True):
         FakeHost(node, cluster).attributes.set("quorate-db", state)
     host = FakeHost("n3", cluster)
-    host.attributes.set("quorate-db-data", recovery.Report(NODES, data=DataState(Condition.DIVERGED)).encode())
+    host.attributes.set("quorate-db-data", recovery.RecoveryReport(NODES, data=DataState(Condition.DIVERGED)).encode())
     (service,) = Node(host, Request("n3", [Resource("db", "ocf:quorate:galera")]), registry.BY_NAME).services()
     found = [(each.node, each.joining, each.diverged) for each in published_symptoms(service.agent)]
     assert found == [("n3", False, True), ("n2", True, False), ("n3", False, False)]
@@ -369,10 +371,30 @@ def test_only_a_lost_node_is_not_waited_for(
             released.wait(0.3 if "n3" in checked else 20)
         return Observation(call.node, crm_mon(offline=offline), {"db": SYNCED}).encode()
 
-    monkeypatch.setattr("quorate.admin.node.status.command._SHORT_LOGIN_SHARE", 0.0001 if "n3" in checked else 0.002)
+    monkeypatch.setattr("quorate.admin.node.status.collection._SHORT_LOGIN_SHARE", 0.0001 if "n3" in checked else 0.002)
     result = collect(FakeRemote(default=reply), timeout=600, evidence=evidence)
     released.set()
     assert result.checked == checked
+
+
+@pytest.mark.parametrize(("heard", "verdict"), [(NODES, Verdict.OK), (NODES[:2], Verdict.UNKNOWN)])
+def test_a_slow_node_is_not_waited_for_beside_sentinels(
+    heard: tuple[str, ...], verdict: Verdict, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    released = threading.Event()
+
+    def reply(call: Call) -> str:
+        if call.node == "n3":
+            released.wait(60)
+        readiness = {node: READY[node] for node in heard}
+        return Observation(call.node, crm_mon(), {"db": SYNCED}, readiness=readiness, majority=Majority()).encode()
+
+    monkeypatch.setattr("quorate.admin.node.status.collection._QUICK_SHARE", 0.001)
+    monkeypatch.setattr("quorate.admin.node.status.collection._STRAGGLER_SHARE", 0.001)
+    result = collect(FakeRemote(default=reply), timeout=600)
+    released.set()
+    assert "n3" not in result.checked
+    assert result.verdict is verdict
 
 
 def test_a_timeout_shows_what_the_sentinels_know_without_advice_about_logins() -> None:
@@ -440,10 +462,9 @@ def test_a_degraded_monitor_is_no_outage_while_the_sentinel_finds_the_instance_r
 
 
 def test_a_rolling_restart_waits_for_a_peer_that_is_ready_but_degraded(monkeypatch: pytest.MonkeyPatch) -> None:
-    pacemaker = Pacemaker(Mock(), Mock(), timeout=1e-9)
+    pacemaker = Pacemaker(Mock(health=lambda: Mock(failures=())), Mock(), timeout=1e-9)
     monkeypatch.setattr(pacemaker, "report", lambda *_: slow_monitors(Readiness("ready")))
     monkeypatch.setattr(pacemaker, "status", lambda: Mock(instances=(), nodes=()))
-    monkeypatch.setattr(pacemaker, "_reasons", str)
     pacemaker.wait_ready("another resource", lambda row: row.resource == "mq")
     with pytest.raises(Failed, match=r"db on n2: .*The tool timed out"):
         pacemaker.wait_ready("the peer", lambda row: (row.resource, row.node) == ("db", "n2"))
@@ -569,13 +590,13 @@ def test_disabled_fencing_is_a_warning_unless_there_is_no_device() -> None:
     assert next_steps(found) == ["crm_attribute --name stonith-enabled --update true"]
 
 
-def test_a_shortage_warns_but_is_no_problem_that_a_change_waits_for() -> None:
-    shortage = Shortage(Kind.DISK, "/data", "Nearly full")
-    report = build_report([Observation(node, crm_mon(), {"db": SYNCED}, shortages=[shortage] * 2) for node in NODES])
+def test_a_capacity_warning_is_no_problem_that_a_change_waits_for() -> None:
+    warning = CapacityWarning(Kind.DISK, "/data", "Nearly full")
+    report = build_report([Observation(node, crm_mon(), {"db": SYNCED}, shortages=[warning] * 2) for node in NODES])
     assert report.summary == "WARNING: n1, n2, n3: Nearly full"
-    assert report.as_text().count(shortage.next_step) == 1
+    assert report.as_text().count(warning.next_step) == 1
     assert report.health is Verdict.OK
     assert report.problems == []
-    outage = build_report([Observation(node, crm_mon(), {"db": DEAD}, shortages=[shortage]) for node in NODES])
+    outage = build_report([Observation(node, crm_mon(), {"db": DEAD}, shortages=[warning]) for node in NODES])
     assert outage.verdict is Verdict.CRITICAL
     assert DEAD.problem in outage.summary

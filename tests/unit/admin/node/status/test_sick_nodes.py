@@ -11,7 +11,8 @@ from unittest.mock import Mock
 import pytest
 
 from quorate.admin.node.status.addresses import probe
-from quorate.admin.node.status.command import OBSERVE, collect
+from quorate.admin.node.status.collection import OBSERVE
+from quorate.admin.node.status.command import collect
 from quorate.admin.node.status.findings import Decision, Finding, Majority, Step
 from quorate.admin.node.status.model import Report, Verdict
 from quorate.admin.node.status.observation import AddressTest, Check, Observation, Reach
@@ -94,12 +95,11 @@ def test_an_obstacle_is_shown() -> None:
     assert "Obstacle: n2 is joining" in report.as_text()
 
 
-@pytest.mark.parametrize("command", [("true",), OBSERVE])
-def test_a_sick_node_is_not_waited_for(command: tuple[str, ...], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("quorate.admin.node.status.command._SICK_SHARE", 0.0001)
+def test_a_sick_node_is_not_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("quorate.admin.node.status.collection._SICK_SHARE", 0.0001)
     released = threading.Event()
     remote = FakeRemote(NODES[::-1], lambda call: seen(call.node, Majority(findings=[HUNG])).encode())
-    remote.on(command, lambda _: str(released.wait(30)), node="n3")
+    remote.on(OBSERVE, lambda _: str(released.wait(30)), node="n3")
     began = time.monotonic()
     report = collect(remote, timeout=600)
     released.set()
