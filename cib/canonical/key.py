@@ -22,7 +22,7 @@ class Section(StrEnum):
     OTHER = "other"
 
 
-class Part(StrEnum):
+class SettingKind(StrEnum):
     """The kinds of setting of a resource, node or alert. OF names the resource in a clone or bundle."""
 
     ATTRIBUTE = "attribute"
@@ -39,37 +39,37 @@ class Part(StrEnum):
 
 
 @dataclass(frozen=True)
-class Key:
-    """Identifies a setting, such as ``Key(Section.RESOURCE, "galera", Part.PARAMETER, "peers")``.
+class SettingKey:
+    """Identifies a setting, such as ``SettingKey(Section.RESOURCE, "galera", SettingKind.PARAMETER, "peers")``.
 
     Attributes:
         subject: The name of the resource, node, property or other entry. For a constraint, its canonical text.
         part: The kind of setting within the subject, or None for the subject itself.
         name: The name of that setting, such as ``peers`` or ``monitor 10s``. For a fencing level, its index.
         option: The path of a setting within an operation or an alert's recipient, such as ``("timeout",)``.
-        condition: The rule under which the setting applies, or an empty string if it always does.
+        condition: The rule under which the setting applies, or an empty string if the setting always applies.
     """
 
     section: Section
     subject: str
-    part: Part | None = None
+    part: SettingKind | None = None
     name: str | None = None
     _: KW_ONLY
     option: tuple[str, ...] = ()
     condition: str = ""
 
-    def child(self, part: Part, name: str | None = None) -> Key:
+    def child(self, part: SettingKind, name: str | None = None) -> SettingKey:
         """Return the key of a setting within this resource, node, alert, operation or recipient."""
         if self.part is None:
-            return Key(self.section, self.subject, part, name)
+            return SettingKey(self.section, self.subject, part, name)
         return replace(self, option=_present(part, name))
 
     @property
-    def owners(self) -> set[Key]:
-        """The keys of what contains this setting: its subject, and its operation or recipient if it has one."""
-        owners = {Key(self.section, self.subject)} if self.part else set()
+    def owners(self) -> set[SettingKey]:
+        """The keys of the setting's subject, and of the setting's operation or recipient if it has one."""
+        owners = {SettingKey(self.section, self.subject)} if self.part else set()
         if self.option:
-            owners.add(Key(self.section, self.subject, self.part, self.name))
+            owners.add(SettingKey(self.section, self.subject, self.part, self.name))
         return owners
 
     @property
@@ -89,7 +89,7 @@ class Key:
 
     @property
     def path(self) -> tuple[str, ...]:
-        """All fields that are set. Sorting by it puts each owner before its settings."""
+        """All fields that are set. In the order of these paths, each owner comes before its settings."""
         return _present(self.section, self.subject, self.part, *self.name_path)
 
 

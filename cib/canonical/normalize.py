@@ -16,7 +16,7 @@ from dataclasses import dataclass, field, replace
 from lxml import etree
 
 from quorate.cib.canonical import text, values
-from quorate.cib.canonical.key import Key, Part, Section
+from quorate.cib.canonical.key import Section, SettingKey, SettingKind
 from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.query.nvpairs import Resolver
 from quorate.lib.errors import Problem
@@ -31,8 +31,8 @@ class CanonicalConfig:
     *constraint_ids* holds the original ids for display. *source* is the ``<configuration>`` that was read.
     """
 
-    settings: Mapping[Key, str]
-    constraint_ids: Mapping[Key, str] = field(default_factory=dict, compare=False)
+    settings: Mapping[SettingKey, str]
+    constraint_ids: Mapping[SettingKey, str] = field(default_factory=dict, compare=False)
     source: etree._Element | None = field(default=None, compare=False, repr=False)
 
 
@@ -60,8 +60,8 @@ class _Reader:
 
     def __init__(self, section: etree._Element) -> None:
         self.section = section
-        self.settings: dict[Key, str] = {}
-        self.constraint_ids: dict[Key, str] = {}
+        self.settings: dict[SettingKey, str] = {}
+        self.constraint_ids: dict[SettingKey, str] = {}
         self.resolver = Resolver(section)
         self.defaults = _set_names(section.find("rsc_defaults"), "meta_attributes", self)
         self.operation_defaults = _set_names(section.find("op_defaults"), "meta_attributes", self)
@@ -95,17 +95,17 @@ class _Reader:
             value = values.canonical_value(name, value)
             managed = name in values.PACEMAKER_MANAGED_PROPERTIES
             if not managed and (condition or values.PROPERTY_DEFAULTS.get(name) != value):
-                self.put(Key(Section.PROPERTY, name), value, condition)
+                self.put(SettingKey(Section.PROPERTY, name), value, condition)
 
     def _nodes(self, section: etree._Element) -> None:
         for node in section.iterfind("node"):
-            key = Key(Section.NODE, node.get("uname", node.get("id", "")))
+            key = SettingKey(Section.NODE, node.get("uname", node.get("id", "")))
             kind = node.get("type", "member")
             self.settings[key] = "member" if kind == "normal" else kind
             for condition, name, value in self.pairs(node, "instance_attributes"):
-                self.put(key.child(Part.ATTRIBUTE, name), value, condition)
+                self.put(key.child(SettingKind.ATTRIBUTE, name), value, condition)
             for condition, name, value in self.pairs(node, "utilization"):
-                self.put(key.child(Part.UTILIZATION, name), value, condition)
+                self.put(key.child(SettingKind.UTILIZATION, name), value, condition)
 
     def _resources(self, section: etree._Element) -> None:
         known = [child for child in text.children(section) if child.tag in _RESOURCES]
@@ -115,18 +115,18 @@ class _Reader:
 
     def _constraints(self, section: etree._Element) -> None:
         for child in text.children(section):
-            key = self._unique_key(Key(Section.CONSTRAINT, text.constraint(child, self.resolver.follow)))
+            key = self._unique_key(SettingKey(Section.CONSTRAINT, text.constraint(child, self.resolver.follow)))
             self.settings[key] = ""
             self.constraint_ids[key] = child.get("id", "")
 
     def _resource_defaults(self, section: etree._Element) -> None:
         for condition, name, value in self.pairs(section, "meta_attributes"):
             name = values.LEGACY_META_NAMES.get(name, name)
-            self.put(Key(Section.RESOURCE_DEFAULT, name), values.canonical_value(name, value), condition)
+            self.put(SettingKey(Section.RESOURCE_DEFAULT, name), values.canonical_value(name, value), condition)
 
     def _operation_defaults(self, section: etree._Element) -> None:
         for condition, name, value in self.pairs(section, "meta_attributes"):
-            self.put(Key(Section.OPERATION_DEFAULT, name), values.canonical_value(name, value), condition)
+            self.put(SettingKey(Section.OPERATION_DEFAULT, name), values.canonical_value(name, value), condition)
 
     def _levels(self, section: etree._Element) -> None:
         for level in section.iterfind("fencing-level"):
@@ -135,29 +135,31 @@ class _Reader:
             pattern = level.get("target-pattern")
             target = level.get("target") or (f"/{pattern}/" if pattern else f"{attribute}={value}")
             devices = ",".join(device.strip() for device in level.get("devices", "").split(","))
-            self.settings[self._unique_key(Key(Section.FENCING_LEVEL, target, name=level.get("index", "")))] = devices
+            self.settings[self._unique_key(SettingKey(Section.FENCING_LEVEL, target, name=level.get("index", "")))] = (
+                devices
+            )
 
     def _tags(self, section: etree._Element) -> None:
         for tag in section.iterfind("tag"):
             members = sorted(reference.get("id", "") for reference in tag.iterfind("obj_ref"))
-            self.settings[Key(Section.TAG, tag.get("id", ""))] = " ".join(members)
+            self.settings[SettingKey(Section.TAG, tag.get("id", ""))] = " ".join(members)
 
     def _alerts(self, section: etree._Element) -> None:
         for alert in section.iterfind("alert"):
-            key = Key(Section.ALERT, alert.get("id", ""))
+            key = SettingKey(Section.ALERT, alert.get("id", ""))
             self.settings[key] = alert.get("path", "")
             self._alert_details(alert, key)
             for recipient in alert.iterfind("recipient"):
-                recipient_key = self._unique_key(key.child(Part.RECIPIENT, recipient.get("value", "")))
+                recipient_key = self._unique_key(key.child(SettingKind.RECIPIENT, recipient.get("value", "")))
                 self.settings[recipient_key] = ""
                 self._alert_details(recipient, recipient_key)
 
-    def _alert_details(self, element: etree._Element, key: Key) -> None:
-        for part, tag in ((Part.PARAMETER, "instance_attributes"), (Part.META, "meta_attributes")):
+    def _alert_details(self, element: etree._Element, key: SettingKey) -> None:
+        for part, tag in ((SettingKind.PARAMETER, "instance_attributes"), (SettingKind.META, "meta_attributes")):
             for condition, name, value in self.pairs(element, tag):
                 self.put(key.child(part, name), value, condition)
         for select in element.iterfind("select"):
-            self.settings[key.child(Part.SELECT)] = text.generic(select, self.resolver.follow)
+            self.settings[key.child(SettingKind.SELECT)] = text.generic(select, self.resolver.follow)
 
     def _acls(self, section: etree._Element) -> None:
         for child in text.children(section):
@@ -167,7 +169,9 @@ class _Reader:
                 for entry in text.children(child)
             ]
             key = self._unique_key(
-                Key(Section.ACL, str(child.tag).removeprefix("acl_"), name=child.get("name", child.get("id", "")))
+                SettingKey(
+                    Section.ACL, str(child.tag).removeprefix("acl_"), name=child.get("name", child.get("id", ""))
+                )
             )
             self.settings[key] = "; ".join(inner)
 
@@ -175,23 +179,23 @@ class _Reader:
         for element in elements:
             if len(element) or element.attrib:
                 content = text.generic(element, self.resolver.follow, include_ids=True)
-                self.settings[self._unique_key(Key(Section.OTHER, section, name=content))] = ""
+                self.settings[self._unique_key(SettingKey(Section.OTHER, section, name=content))] = ""
 
     # -- resources ---------------------------------------------------------------------------------------------
 
     def _resource(self, element: etree._Element, inherited: frozenset[str], promotable: bool) -> None:
-        key = Key(Section.RESOURCE, element.get("id", ""))
+        key = SettingKey(Section.RESOURCE, element.get("id", ""))
         self.settings[key] = _kind(element, self)
         members = [child for child in text.children(element) if child.tag in _RESOURCES]
         if element.tag == "group":
-            self.settings[key.child(Part.MEMBERS)] = " ".join(child.get("id", "") for child in members)
+            self.settings[key.child(SettingKind.MEMBERS)] = " ".join(child.get("id", "") for child in members)
         elif members:
-            self.settings[key.child(Part.OF)] = " ".join(child.get("id", "") for child in members)
+            self.settings[key.child(SettingKind.OF)] = " ".join(child.get("id", "") for child in members)
         if element.get("description"):
-            self.settings[key.child(Part.DESCRIPTION)] = element.get("description", "")
+            self.settings[key.child(SettingKind.DESCRIPTION)] = element.get("description", "")
         owners = self.resolver.with_template(element)
         if element.tag == "master":
-            self.settings[key.child(Part.META, "promotable")] = "true"
+            self.settings[key.child(SettingKind.META, "promotable")] = "true"
         meta_names = {"promotable"} if element.tag == "master" else set()
         promotable = promotable or element.tag == "master" or _is_promotable_bundle(element)
         for condition, name, value in self.pairs_of(owners, "meta_attributes"):
@@ -200,19 +204,21 @@ class _Reader:
             meta_names.add(name)
             promotable = promotable or (name, value) == ("promotable", "true")
             if condition or name in inherited or values.META_DEFAULTS.get(name) != value:
-                self.put(key.child(Part.META, name), value, condition)
-        for part, tag in ((Part.PARAMETER, "instance_attributes"), (Part.UTILIZATION, "utilization")):
+                self.put(key.child(SettingKind.META, name), value, condition)
+        for part, tag in ((SettingKind.PARAMETER, "instance_attributes"), (SettingKind.UTILIZATION, "utilization")):
             for condition, name, value in self.pairs_of(owners, tag):
                 self.put(key.child(part, name), value, condition)
         self._operations(key, owners, promotable)
         if element.tag == "bundle":
             details = [child for child in text.children(element) if child.tag not in (*_RESOURCES, "meta_attributes")]
             for child in details:
-                self.settings[self._unique_key(key.child(Part.BUNDLE, text.generic(child, self.resolver.follow)))] = ""
+                self.settings[
+                    self._unique_key(key.child(SettingKind.BUNDLE, text.generic(child, self.resolver.follow)))
+                ] = ""
         for child in members:
             self._resource(child, inherited | meta_names, promotable)
 
-    def _operations(self, key: Key, owners: tuple[etree._Element, ...], promotable: bool) -> None:
+    def _operations(self, key: SettingKey, owners: tuple[etree._Element, ...], promotable: bool) -> None:
         seen: set[str] = set()
         for owner in owners:
             identities: list[str] = []
@@ -224,19 +230,19 @@ class _Reader:
                         self._operation(key, identity, operation)
             seen.update(identities)
 
-    def _operation(self, resource: Key, identity: str, operation: etree._Element) -> None:
+    def _operation(self, resource: SettingKey, identity: str, operation: etree._Element) -> None:
         # The op element's XML attributes take precedence over its meta attributes.
         meta = {name: value for condition, name, value in self.pairs(operation, "meta_attributes") if not condition}
         options = {**meta, **{str(name): str(value) for name, value in operation.items()}}
-        settings: dict[Key, str] = {}
-        key = self._unique_key(resource.child(Part.OPERATION, identity))
+        settings: dict[SettingKey, str] = {}
+        key = self._unique_key(resource.child(SettingKind.OPERATION, identity))
         for name, value in options.items():
             value = values.canonical_value(name, value)
             default = values.OPERATION_DEFAULTS.get(name) == value and name not in self.operation_defaults
             if name not in ("id", "name", "interval", "role", "description") and not default:
                 settings[replace(key, option=(name,))] = value
         for condition, name, value in self.pairs(operation, "instance_attributes"):
-            settings[replace(key.child(Part.PARAMETER, name), condition=condition)] = value
+            settings[replace(key.child(SettingKind.PARAMETER, name), condition=condition)] = value
         if settings or " " in identity:  # Omit a non-recurring operation without a role or settings.
             self.settings[key] = ""
             self.settings.update(settings)
@@ -259,11 +265,11 @@ class _Reader:
         # "#default" overrides other sets and restores the default, so it is equivalent to no value.
         yield from ((condition, name, value) for (condition, name), value in effective.items() if value != "#default")
 
-    def put(self, key: Key, value: str, condition: str) -> None:
-        """Record a setting that applies under *condition*, or always if that is empty."""
+    def put(self, key: SettingKey, value: str, condition: str) -> None:
+        """Record a setting that applies under *condition*, or always if *condition* is empty."""
         self.settings[replace(key, condition=condition) if condition else key] = value
 
-    def _unique_key(self, key: Key) -> Key:
+    def _unique_key(self, key: SettingKey) -> SettingKey:
         """Return *key*, with a numeric suffix if it is already in use, so that duplicates are preserved."""
         number = 1
         candidate = key
@@ -292,7 +298,8 @@ def _operation_key(operation: etree._Element, promotable: bool) -> str:
     interval = values.canonical_value("interval", operation.get("interval", "0"))
     role = values.canonical_value("role", operation.get("role", ""))
     if role == "Started" and not promotable:
-        # Started is the default role, except in a promotable clone, where such an operation never runs.
+        # Started is the default role, except in a promotable clone, where an operation with the role Started never
+        # runs.
         role = ""
     parts = (operation.get("name", ""), "" if interval == "0s" else interval, role)
     return " ".join(part for part in parts if part)

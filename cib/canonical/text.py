@@ -83,9 +83,9 @@ def _order(element: etree._Element, resolve: Resolve) -> str:
         and canonical_value("score", element.get("score", "")) == "0"
     ):
         options["kind"] = "Optional"  # score="0" is the legacy syntax.
-    options.setdefault("kind", "Mandatory")  # Always shown, because operators look for it.
+    options.setdefault("kind", "Mandatory")  # The kind is always shown, because operators look for it.
     if options.get("then-action") == element.get("first-action", "start"):
-        del options["then-action"]  # It defaults to first-action.
+        del options["then-action"]  # then-action defaults to first-action.
     if element.get("first") is None:
         return f"order {_sets(element, resolve, ordered=True)}{_format_options(options)}"
     return f"order {element.get('first')} then {element.get('then')}{_format_options(options)}"

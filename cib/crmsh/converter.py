@@ -3,9 +3,10 @@
 Each line of standard input is a JSON object with the ``text`` and the empty ``cib`` to load it into. The answer is one
 line of JSON: the resulting ``cib`` and the source ``lines`` of its elements, or an ``error`` and its ``line``.
 
-The command ``crm configure load`` is unfit for a file from somebody else. It passes the names of agents to a shell
-(``ra_providers`` and ``ra_meta`` in crmsh's ra.py), runs the agents, and lets XML entities read local files. In
-crmsh 4.4 it also fails for a user who cannot write to /var/log/crmsh. The calls below work with crmsh 4.4 and 5.0.
+The command ``crm configure load`` is unfit for a file from somebody else. That command passes the names of agents to a
+shell (``ra_providers`` and ``ra_meta`` in crmsh's ra.py), runs the agents, and lets XML entities read local files. In
+crmsh 4.4 the command also fails for a user who cannot write to /var/log/crmsh. The calls below work with crmsh 4.4 and
+5.0.
 """
 
 from __future__ import annotations
@@ -26,20 +27,20 @@ _FORBIDDEN_EVENTS = ("subprocess.", "os.system", "os.exec", "os.fork", "os.spawn
 
 
 class Rejected(Exception):
-    """crmsh rejects a command. The arguments are its first line and the cause."""
+    """crmsh rejects a command. The exception's arguments are the number of the command's first line, and the cause."""
 
 
 class ErrorLog(logging.Handler):
-    """Collects crmsh's errors. After some of them, such as a missing member of a group, crmsh would continue."""
+    """Collects crmsh's errors. After some errors, such as a missing member of a group, crmsh would continue."""
 
     def __init__(self) -> None:
         super().__init__(logging.ERROR)
         self._messages: list[str] = []
 
     def emit(self, record: logging.LogRecord) -> None:
-        """Keep the message up to the first value or XML that it quotes, which can contain a password."""
+        """Keep the message, but cut it before the first quoted value or XML, which can contain a password."""
         message = re.split(r" parsing '|(?<=\w)=|: <", record.getMessage())[0]
-        # The target may be defined further down. If it is not, the schema rejects the result.
+        # The referenced element may be defined further down. If it is never defined, the schema rejects the result.
         if not message.startswith("Reference not found"):
             self._messages.append(message)
 
@@ -61,7 +62,7 @@ def isolate() -> None:
     ra.ra_providers = lambda *_: []
     cibconfig.CibPrimitive.normalize_parameters = lambda _: None
     constants.pcmk_version = "2.1"
-    # This only decides how crmsh would display an element, and logs errors for some valid ones.
+    # This check only decides how crmsh would display an element, and it logs errors for some valid elements.
     cibconfig.CibObject.cli_use_validate = lambda _: True
     etree.set_default_parser(etree.XMLParser(resolve_entities=False, no_network=True))
     sys.addaudithook(_refuse_programs_and_sockets)
@@ -69,7 +70,7 @@ def isolate() -> None:
 
 def accept_older_syntax() -> None:
     """Make crmsh 5.0 read the text of an older cluster as crmsh 4.4 does."""
-    # It would rename the role Master to Promoted, which the schema that the rest of the text needs may not have.
+    # crmsh would rename the role Master to Promoted, which an older schema does not have.
     utils.auto_convert_role = False
     # Pacemaker 2 still has the node types that crmsh 5.0 has dropped.
     parse._UNAME_RE = re.compile(r"([^:]+)(:(member|remote|normal|ping))?$", re.IGNORECASE)
@@ -101,13 +102,13 @@ def convert(text: str, empty_cib: str, errors: ErrorLog) -> dict[str, object]:
         with errors.checking(pending[element]):
             created.append((_create(element), pending[element]))
     tree = factory.get_cib().getroottree()
-    # If several commands make up one element, the first one gives the line.
+    # If several commands make up one element, the element gets the line number of the first command.
     lines = {tree.getpath(cib_object.node): line for cib_object, line in reversed(created)}
     return {"cib": etree.tostring(tree, encoding="unicode"), "lines": lines}
 
 
 def _commands(text: str) -> Iterator[tuple[int, str]]:
-    """Yield each command with its first line. crmsh itself counts commands instead of lines."""
+    """Yield each command with the number of its first line. crmsh itself counts commands instead of lines."""
     lines = [*text.split("\n"), ""]
     start = 0
     for end, line in enumerate(lines, start=1):

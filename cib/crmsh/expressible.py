@@ -1,6 +1,6 @@
 """Decide whether crmsh is known to read the command from :mod:`.writer` back as the same element.
 
-Whatever is not listed here is written as XML. The limits come from parse.py in crmsh 4.4.
+An element that this module does not list is written as XML. The limits come from parse.py in crmsh 4.4.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ def is_expressible(element: etree._Element) -> bool:
 
 
 def _agent_is_complete(primitive: etree._Element) -> bool:
-    """crmsh adds a provider to an OCF agent without one."""
+    """Return whether the agent needs no further provider. crmsh would add a provider to an OCF agent without one."""
     given = {"template", "class", "provider", "type"}.intersection(primitive.attrib)
     if primitive.get("class") == "ocf":
         return given == {"class", "provider", "type"}
@@ -74,17 +74,17 @@ def _pairs_are_unambiguous(nvset: etree._Element) -> bool:
         # crmsh takes a word that ends with a colon for a score.
         if value.endswith(":"):
             return False
-        # It splits $id:name=value at the last equals sign.
+        # crmsh splits $id:name=value at the last equals sign.
         if "=" in value and pair.get("id") != f"{nvset.get('id')}-{name}":
             return False
-        # It takes these names for further fields of the date.
+        # After a date expression, crmsh reads parameters with these names as further fields of the date.
         if has_date and name.lower() in ("start", "end", "moon", "yeardays", "yearsdays", *_DATE_FIELDS):
             return False
     return True
 
 
 def _rule_is_complete(rule: etree._Element) -> bool:
-    """The operator appears only between two expressions."""
+    """Return whether crmsh can write the rule. crmsh syntax has a boolean operator only between two expressions."""
     needed = 2 if rule.get("boolean-op") == "or" else 1
     return len(rule.findall("*")) >= needed
 
@@ -110,7 +110,7 @@ def _sets_are_distinct(constraint: etree._Element) -> bool:
             return False
         if other in resource_set.attrib:
             return False
-    # Sequential sets have no brackets, so only another role or action separates two of them.
+    # Sequential sets have no brackets, so only another role or action separates two sequential sets.
     return all(
         "false" in (first.get("sequential"), second.get("sequential")) or first.get(qualifier) != second.get(qualifier)
         for first, second in pairwise(sets)
@@ -118,7 +118,10 @@ def _sets_are_distinct(constraint: etree._Element) -> bool:
 
 
 def _levels_are_consecutive(topology: etree._Element) -> bool:
-    """crmsh numbers the levels itself. It counts them for each attribute name, whatever the attribute's value."""
+    """Return whether the fencing levels have the indexes that crmsh would give them.
+
+    crmsh numbers the levels itself. crmsh counts the levels for each attribute name, whatever the attribute's value.
+    """
     counts: Counter[str | None] = Counter()
     for level in topology.iterchildren("fencing-level"):
         target = level.get("target") or level.get("target-pattern") or level.get("target-attribute")

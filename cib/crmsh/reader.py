@@ -68,7 +68,10 @@ def crmsh_python() -> list[str]:
 
 
 def run_converter(request: str) -> str:
-    """Return the answer of :mod:`.converter` to *request*, both JSON. Raises :class:`Unavailable` if there is none."""
+    """Return the answer of :mod:`.converter` to *request*, both JSON.
+
+    Raises :class:`Unavailable` if the converter does not answer.
+    """
     # An empty home directory keeps the user's crmsh settings out of the result.
     with tempfile.TemporaryDirectory(prefix="quorate-crmsh-") as home:
         try:
@@ -93,7 +96,7 @@ def run_converter(request: str) -> str:
 
 
 def _restore_source_lines(root: etree._Element, lines: dict[str, int]) -> None:
-    """Apply the line numbers, given by XPath, and restore the file's order. The scheduler uses it to break ties."""
+    """Apply the line numbers, given by XPath, and restore the file's order. The scheduler breaks ties by that order."""
     tree = root.getroottree()
     for element in root.iter(etree.Element):
         parent = element.getparent()

@@ -67,7 +67,7 @@ def _section(name: str, part: etree._Element, referenced_ids: frozenset[str]) ->
 
 
 def _resource(element: etree._Element, referenced_ids: frozenset[str]) -> Iterator[str]:
-    """Yield the commands for a resource's children, which crmsh defines separately, and then its own."""
+    """Yield the commands for a resource's children, which crmsh defines separately, and then the resource's command."""
     # crmsh needs the children's commands even if the parent's XML contains them.
     for child in element.iterchildren(*RESOURCE_TAGS):
         yield from _resource(child, referenced_ids)

@@ -1,4 +1,4 @@
-"""Write one configuration element as a crmsh command. :mod:`.expressible` says for which elements that is exact."""
+"""Write one configuration element as a crmsh command. :mod:`.expressible` says which elements have an exact command."""
 
 from __future__ import annotations
 
@@ -130,7 +130,7 @@ def _order(order: etree._Element) -> Iterator[str]:
 def _constraint_resources(constraint: etree._Element, kind: str, names: tuple[str, ...]) -> list[str]:
     """Return the tokens for a constraint's resource sets, or for its resources with their roles or actions."""
     if sets := _resource_sets(constraint, kind):
-        # Without the marker, crmsh would parse this number of resources as a constraint without sets.
+        # Without _rsc_set_, crmsh would parse exactly two resources as a constraint without sets.
         return ["_rsc_set_", *sets] if len(sets) == len(names) else sets
     qualifiers = (constraint.get(f"{name}-{kind}") for name in names)
     return [_qualified(constraint.get(name), qualifier) for name, qualifier in zip(names, qualifiers, strict=True)]

@@ -10,14 +10,17 @@ from pathlib import Path
 from quorate.lib.errors import Problem
 
 
-def write_atomically(path: str | Path, text: str, *, private: bool = False) -> None:
+def write_atomically(path: str | Path, text: str, *, private: bool = False, parents: bool = False) -> None:
     """Write *text* to a temporary file and rename it to *path*.
 
-    An existing file keeps its mode. On failure it keeps its content too, and :class:`Problem` is raised. A pipe or
-    device (``/dev/stdout``) is written directly. With *private*, the file gets mode 0600.
+    An existing file keeps its mode. If writing fails, the file also keeps its content, and :class:`Problem` is raised.
+    A pipe or device (``/dev/stdout``) is written directly. With *private*, the file gets mode 0600. With *parents*,
+    missing directories are created.
     """
     target = Path(path).resolve()
     try:
+        if parents:
+            target.parent.mkdir(parents=True, exist_ok=True)
         if target.exists() and not target.is_file():
             _write_special(target, text)
         else:

@@ -1,4 +1,4 @@
-"""Name the traces of a web page, a word processor or a terminal in input that cannot be read."""
+"""Find characters that were pasted from a web page, a word processor or a terminal, to explain a parse error."""
 
 from __future__ import annotations
 
@@ -28,7 +28,10 @@ _ADVICE = tuple(advice for _, advice in (*_LINE_STARTS, *_CHARACTERS))
 
 
 def pasted_text_hint(text: str) -> str:
-    """Return a suffix for an error about *text* that names the first such trace outside a comment, or else ""."""
+    """Return a suffix for an error about *text*.
+
+    The suffix names the first pasted character outside a comment, and is empty if there is no such character.
+    """
     for match in _TRACE.finditer(text):
         if match["comment"] or match.lastindex is None:
             continue

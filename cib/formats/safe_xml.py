@@ -31,7 +31,8 @@ def parse_xml(text: str | bytes, *, remove_blank_text: bool = False, remove_comm
     try:
         root = etree.fromstring(data, parser)
     except etree.XMLSyntaxError as error:
-        # libxml2 has a higher limit of its own, and its message recommends an option that the user cannot set.
+        # libxml2 has its own, higher limit for nesting. Its error message recommends an option that the user cannot
+        # set.
         if error.msg.startswith("Excessive depth"):
             raise _depth_error(error.lineno or 1) from None
         raise

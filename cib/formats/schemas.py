@@ -13,7 +13,7 @@ SCHEMAS = Path("/usr/share/pacemaker")
 _LEGACY_SCHEMAS = ("pacemaker-2.10", "pacemaker-1.2")
 """The last schemas before each removal of syntax. Pacemaker upgrades them when it reads a CIB."""
 _COMMON_SCHEMA = "pacemaker-3.9"
-"""The newest schema that every supported cluster can read. It is the last one of Debian 12's Pacemaker 2.1.5."""
+"""The newest schema that every supported cluster can read. This is the last schema of Debian 12's Pacemaker 2.1.5."""
 
 
 def schema_version(name: str) -> tuple[int, ...]:
@@ -23,7 +23,7 @@ def schema_version(name: str) -> tuple[int, ...]:
 
 
 def readable_schema(current: str, wanted: str) -> str:
-    """Return *wanted* if a cluster that has the schema *current* can surely read it, or else the newest one it can.
+    """Return the newest schema, up to *wanted*, that a cluster with the schema *current* can certainly read.
 
     A name without a version gives *current*. The schemas on this machine say nothing about those on the nodes.
     """
@@ -41,7 +41,10 @@ def newest_schema() -> str | None:
 
 
 def matching_schema(root: etree._Element) -> str:
-    """Return an installed schema that accepts *root*, preferring its own. Return its own if none does."""
+    """Return an installed schema that accepts *root*.
+
+    Prefer the schema that *root* names. That schema is also returned if no schema accepts *root*.
+    """
     own = root.get("validate-with", "")
     for name in (own, *_LEGACY_SCHEMAS):
         grammar = _grammar(name)
@@ -68,7 +71,7 @@ def schema_error(root: etree._Element) -> tuple[etree._Element, str] | None:
 
 
 def _accepts_property(grammar: etree.RelaxNG, name: str, value: str) -> bool:
-    # Pacemaker 3 requires this attribute. It need not name the schema of *grammar*.
+    # Pacemaker 3 requires this attribute. Its value may differ from the schema of *grammar*.
     root = etree.Element("cib", {"validate-with": _LEGACY_SCHEMAS[0]})
     configuration = etree.SubElement(root, "configuration")
     configuration.extend(etree.Element(tag) for tag in ("crm_config", "nodes", "resources", "constraints"))

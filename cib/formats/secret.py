@@ -15,7 +15,10 @@ from quorate.lib.redact import REDACTED, find_secrets, is_secret, redact, redact
 T = TypeVar("T")
 
 _MIN_DISTINCTIVE_LENGTH = 6
-"""A shorter secret is redacted only beside its name: elsewhere the same text is probably an ordinary word."""
+"""A secret below this length is redacted only beside its name.
+
+Elsewhere, the same text is probably an ordinary word.
+"""
 _WORD = re.compile(r"[A-Za-z][a-z]{1,14}(?:-[a-z]{1,14})?")
 """A secret of this form can also be a word of a message. Redacting that word would reveal the secret."""
 _IDENTIFIERS = ("id", "uname", "name", "type", "provider")
@@ -37,7 +40,10 @@ def refuse_embedded(entry: Entry, key: str) -> None:
 
 
 def named_values(element: etree._Element) -> Iterator[tuple[str, str]]:
-    """Yield the XML attributes of *element*. The value of an nvpair or expression gets the name it belongs to."""
+    """Yield the XML attributes of *element*.
+
+    The value of an nvpair or expression is yielded under the setting's name.
+    """
     for name, value in element.items():
         if name == "value":
             yield element.get("name") or element.get("attribute") or name, value
@@ -85,7 +91,7 @@ class Redactor:
             for value, prefix, replacement in self._replacements:
                 if value in item:
                     item = re.sub(prefix + re.escape(value), r"\g<1>" + replacement.replace("\\", r"\\"), item)
-            # A single word is an identifier or a verdict, which code compares.
+            # A single word is an identifier or a verdict. Code compares such words, so they must not change.
             return redact_known(item, self._secrets) if " " in item else item
         if type(item) is tuple:
             return tuple(map(self._redact, item))

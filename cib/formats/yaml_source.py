@@ -18,7 +18,7 @@ from quorate.cib.formats.input_formats import decode, read_bytes
 from quorate.cib.formats.pasted import pasted_text_hint
 from quorate.lib.errors import Problem
 
-# These also apply after aliases are expanded ("billion laughs"). A real topology has a few hundred entries.
+# These limits also apply after aliases are expanded ("billion laughs"). A real topology has a few hundred entries.
 MAX_ENTRIES = 50_000
 MAX_DEPTH = 100
 MAX_TEXT_MIB = 16
@@ -46,7 +46,7 @@ _TEXT_TAGS = (_MERGE, f"{_TAG}value")
 class Place:
     """A position in a YAML file: file name, 1-based line and dotted key path.
 
-    *hint* is appended to every error, because a pasted character can cause one in another line.
+    *hint* is appended to every error, because a pasted character can cause an error in another line.
     """
 
     file: str
@@ -128,7 +128,7 @@ class Entry:
 
 
 _SYNONYMS = {"horizon": "dashboard", "mariadb": "galera", "mysql": "galera"}
-"""Names that an operator may try first, and that no spelling connects with ours."""
+"""Names that an operator may try first. They are too different from our names for a spelling suggestion."""
 
 
 def suggest(word: str, known: Iterable[str]) -> str:
@@ -192,7 +192,7 @@ def _check_limits(file: str, entries: int, depth: int) -> None:
 
 
 class _LimitedComposer(yaml.composer.Composer, yaml.resolver.Resolver):
-    """Builds nodes from the events of *parser*, and stops at the limits. libyaml's own composer has none."""
+    """Builds nodes from the events of *parser*, and stops at the limits. libyaml's own composer has no limits."""
 
     def __init__(self, parser: yaml.SafeLoader | yaml.CSafeLoader, file: str) -> None:
         yaml.composer.Composer.__init__(self)

@@ -23,7 +23,7 @@ class ClusterNode:
 
 
 @dataclass(frozen=True)
-class Operation:
+class GeneratedOperation:
     """An ``<op>``. *interval* and *timeout* are normalized durations such as ``10s``."""
 
     name: str
@@ -34,7 +34,7 @@ class Operation:
 
 
 @dataclass(frozen=True)
-class Primitive:
+class GeneratedPrimitive:
     """One resource. *standard* is ``ocf`` (with a *provider*), ``stonith``, ``systemd``, ``service`` or ``lsb``."""
 
     id: str
@@ -43,7 +43,7 @@ class Primitive:
     type: str
     parameters: Pairs = ()
     meta: Pairs = ()
-    operations: tuple[Operation, ...] = ()
+    operations: tuple[GeneratedOperation, ...] = ()
 
     @property
     def agent(self) -> str:
@@ -52,11 +52,11 @@ class Primitive:
 
 
 @dataclass(frozen=True)
-class Group:
+class GeneratedGroup:
     """Primitives that run on one node, started in this order."""
 
     id: str
-    primitives: tuple[Primitive, ...]
+    primitives: tuple[GeneratedPrimitive, ...]
     meta: Pairs = ()
 
 
@@ -65,11 +65,11 @@ class Clone:
     """A primitive or group with several instances."""
 
     id: str
-    child: Primitive | Group
+    child: GeneratedPrimitive | GeneratedGroup
     meta: Pairs
 
 
-Resource = Primitive | Group | Clone
+Resource = GeneratedPrimitive | GeneratedGroup | Clone
 
 
 @dataclass(frozen=True)
@@ -82,7 +82,7 @@ class Expression:
 
 
 @dataclass(frozen=True)
-class Rule:
+class GeneratedRule:
     """The ``<rule>`` of a location constraint. *conditions* are joined by "or" if *any*, else by "and"."""
 
     conditions: tuple[Expression, ...]
@@ -111,7 +111,7 @@ class Order:
 
 
 @dataclass(frozen=True)
-class Colocation:
+class GeneratedColocation:
     """A colocation constraint that places *resource* with *with_resource*, optionally in *with_role*."""
 
     id: str
@@ -122,18 +122,18 @@ class Colocation:
 
 
 @dataclass(frozen=True)
-class Location:
+class GeneratedLocation:
     """A location constraint, with either *node* and *score* or a *rule*. *discovery* is ``resource-discovery``."""
 
     id: str
     resource: str
     node: str = ""
     score: str = ""
-    rule: Rule | None = None
+    rule: GeneratedRule | None = None
     discovery: str = ""
 
 
-Constraint = Order | Colocation | Location
+Constraint = Order | GeneratedColocation | GeneratedLocation
 
 
 class TargetKind(StrEnum):
@@ -145,7 +145,7 @@ class TargetKind(StrEnum):
 
 
 @dataclass(frozen=True)
-class Level:
+class GeneratedLevel:
     """A fencing level. All its *devices* are used if the levels with a lower *index* have failed.
 
     Depending on *kind*, *target* is a node name, a regular expression or the value of the node attribute *attribute*.
@@ -168,6 +168,6 @@ class Cib:
     operation_defaults: Pairs
     resources: tuple[Resource, ...]
     constraints: tuple[Constraint, ...]
-    levels: tuple[Level, ...] = ()
+    levels: tuple[GeneratedLevel, ...] = ()
     extra_resources: tuple[str, ...] = ()
     extra_constraints: tuple[str, ...] = ()

@@ -21,15 +21,15 @@ from quorate.cib.generate.model import (
     Cib,
     Clone,
     ClusterNode,
-    Colocation,
-    Group,
-    Level,
-    Location,
-    Operation,
+    GeneratedColocation,
+    GeneratedGroup,
+    GeneratedLevel,
+    GeneratedLocation,
+    GeneratedOperation,
+    GeneratedPrimitive,
+    GeneratedRule,
     Order,
     Pairs,
-    Primitive,
-    Rule,
     TargetKind,
 )
 
@@ -77,10 +77,10 @@ class _PcsRenderer:
     def node(self, node: ClusterNode) -> list[str]:
         return [_pcs("node attribute", node.name, *_pairs(node.attributes))] if node.attributes else []
 
-    def primitive(self, primitive: Primitive) -> list[str]:
+    def primitive(self, primitive: GeneratedPrimitive) -> list[str]:
         return self._primitive(primitive)
 
-    def _primitive(self, primitive: Primitive, clone: Clone | None = None) -> list[str]:
+    def _primitive(self, primitive: GeneratedPrimitive, clone: Clone | None = None) -> list[str]:
         """Return the commands that create *primitive*, inside *clone* if that is given."""
         fencing = primitive.standard == "stonith"
         args = [primitive.id, primitive.type if fencing else primitive.agent, *_pairs(primitive.parameters)]
@@ -92,14 +92,14 @@ class _PcsRenderer:
         if clone is None:
             lines = [_pcs(create, *args, *options)]
         else:
-            # Without --future, the words after `meta` would be the primitive's.
+            # Without --future, pcs would assign the words after `meta` to the primitive instead of the clone.
             old = [*_pairs(clone.meta), *options]
             new = [*_meta(clone.meta), *options, "--future"]
             lines = _by_version(create, [*args, "clone", clone.id], old, new)
         lines += _operation_parameters(primitive)
         return lines
 
-    def group(self, group: Group) -> list[str]:
+    def group(self, group: GeneratedGroup) -> list[str]:
         lines = [line for primitive in group.primitives for line in self.primitive(primitive)]
         lines.append(_pcs("resource group add", group.id, *(primitive.id for primitive in group.primitives)))
         if group.meta:
@@ -108,7 +108,7 @@ class _PcsRenderer:
 
     def clone(self, clone: Clone) -> list[str]:
         child = clone.child
-        if isinstance(child, Primitive):
+        if isinstance(child, GeneratedPrimitive):
             # Use a single command: `pcs resource clone` and `pcs resource meta` require the agent's metadata.
             return self._primitive(child, clone)
         create = _by_version("resource clone", [child.id, clone.id], _pairs(clone.meta), _meta(clone.meta))
@@ -120,12 +120,12 @@ class _PcsRenderer:
         options = [f"kind={order.kind}", *([] if order.symmetrical else ["symmetrical=false"])]
         return [_pcs("constraint order", *first, "then", *then, *options, f"id={order.id}")]
 
-    def colocation(self, colocation: Colocation) -> list[str]:
+    def colocation(self, colocation: GeneratedColocation) -> list[str]:
         other = [*([colocation.with_role] if colocation.with_role else []), colocation.with_resource]
         args = [colocation.resource, "with", *other, f"score={colocation.score}", f"id={colocation.id}"]
         return [_pcs("constraint colocation add", *args)]
 
-    def location(self, location: Location) -> list[str]:
+    def location(self, location: GeneratedLocation) -> list[str]:
         discovery = [f"resource-discovery={location.discovery}"] if location.discovery else []
         if location.rule is None:
             args = [location.id, location.resource, location.node]
@@ -140,7 +140,7 @@ class _PcsRenderer:
             "constraint location", [location.resource, "rule", *identifiers, score], tokens, [_join_rule(tokens)]
         )
 
-    def levels(self, levels: tuple[Level, ...]) -> list[str]:
+    def levels(self, levels: tuple[GeneratedLevel, ...]) -> list[str]:
         # pcs does not know the device "watchdog", which has no resource.
         return [
             _pcs("stonith level add", str(level.index), _target(level), *level.devices, "--force") for level in levels
@@ -186,21 +186,21 @@ def _meta(pairs: Pairs) -> list[str]:
     return ["meta", *_pairs(pairs)] if pairs else []
 
 
-def _operation(primitive: Primitive, operation: Operation) -> list[str]:
+def _operation(primitive: GeneratedPrimitive, operation: GeneratedOperation) -> list[str]:
     times = [f"interval={operation.interval}", f"timeout={operation.timeout}"]
     pairs = _pairs([*operation.attributes, *(operation.parameters if _pcs_accepts_parameters(operation) else ())])
     return [operation.name, f"id={_operation_id(primitive, operation)}", *times, *pairs]
 
 
-def _operation_id(primitive: Primitive, operation: Operation) -> str:
+def _operation_id(primitive: GeneratedPrimitive, operation: GeneratedOperation) -> str:
     return f"{primitive.id}-{operation.name}-{operation.interval}"
 
 
-def _pcs_accepts_parameters(operation: Operation) -> bool:
+def _pcs_accepts_parameters(operation: GeneratedOperation) -> bool:
     return all(name == "OCF_CHECK_LEVEL" for name, _ in operation.parameters)
 
 
-def _operation_parameters(primitive: Primitive) -> Iterator[str]:
+def _operation_parameters(primitive: GeneratedPrimitive) -> Iterator[str]:
     """Yield a command for each operation that has parameters which pcs cannot set."""
     for operation in primitive.operations:
         if not _pcs_accepts_parameters(operation):
@@ -212,7 +212,7 @@ def _operation_parameters(primitive: Primitive) -> Iterator[str]:
             yield shlex.join(["cibadmin", "--modify", "--xml-text", etree.tostring(element, encoding="unicode")])
 
 
-def _target(level: Level) -> str:
+def _target(level: GeneratedLevel) -> str:
     match level.kind:
         case TargetKind.ATTRIBUTE:
             return f"attrib%{level.attribute}={level.target}"
@@ -221,7 +221,7 @@ def _target(level: Level) -> str:
     return f"node%{level.target}"
 
 
-def _rule_tokens(rule: Rule) -> list[str]:
+def _rule_tokens(rule: GeneratedRule) -> list[str]:
     tokens: list[str] = []
     for condition in rule.conditions:
         if tokens:

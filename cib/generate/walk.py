@@ -12,14 +12,14 @@ from quorate.cib.generate.model import (
     Cib,
     Clone,
     ClusterNode,
-    Colocation,
     Constraint,
-    Group,
-    Level,
-    Location,
+    GeneratedColocation,
+    GeneratedGroup,
+    GeneratedLevel,
+    GeneratedLocation,
+    GeneratedPrimitive,
     Order,
     Pairs,
-    Primitive,
     Resource,
 )
 
@@ -39,13 +39,13 @@ class Renderer(Protocol[T_co]):
     """Converts each type of CIB object to one output format."""
 
     def node(self, node: ClusterNode) -> T_co: ...
-    def primitive(self, primitive: Primitive) -> T_co: ...
-    def group(self, group: Group) -> T_co: ...
+    def primitive(self, primitive: GeneratedPrimitive) -> T_co: ...
+    def group(self, group: GeneratedGroup) -> T_co: ...
     def clone(self, clone: Clone) -> T_co: ...
     def order(self, order: Order) -> T_co: ...
-    def colocation(self, colocation: Colocation) -> T_co: ...
-    def location(self, location: Location) -> T_co: ...
-    def levels(self, levels: tuple[Level, ...]) -> T_co: ...
+    def colocation(self, colocation: GeneratedColocation) -> T_co: ...
+    def location(self, location: GeneratedLocation) -> T_co: ...
+    def levels(self, levels: tuple[GeneratedLevel, ...]) -> T_co: ...
     def properties(self, pairs: Pairs) -> T_co: ...
     def defaults(self, section: str, identifier: str, pairs: Pairs) -> T_co: ...
     def raw(self, section: str, element: etree._Element) -> T_co: ...
@@ -75,9 +75,9 @@ def walk(cib: Cib, renderer: Renderer[T]) -> Iterator[tuple[str, T]]:
 
 def _resource(resource: Resource, renderer: Renderer[T]) -> T:
     match resource:
-        case Primitive():
+        case GeneratedPrimitive():
             return renderer.primitive(resource)
-        case Group():
+        case GeneratedGroup():
             return renderer.group(resource)
         case Clone():
             return renderer.clone(resource)
@@ -87,7 +87,7 @@ def _constraint(constraint: Constraint, renderer: Renderer[T]) -> T:
     match constraint:
         case Order():
             return renderer.order(constraint)
-        case Colocation():
+        case GeneratedColocation():
             return renderer.colocation(constraint)
-        case Location():
+        case GeneratedLocation():
             return renderer.location(constraint)

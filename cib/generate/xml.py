@@ -9,16 +9,16 @@ from quorate.cib.generate.model import (
     Cib,
     Clone,
     ClusterNode,
-    Colocation,
     Expression,
-    Group,
-    Level,
-    Location,
-    Operation,
+    GeneratedColocation,
+    GeneratedGroup,
+    GeneratedLevel,
+    GeneratedLocation,
+    GeneratedOperation,
+    GeneratedPrimitive,
+    GeneratedRule,
     Order,
     Pairs,
-    Primitive,
-    Rule,
     TargetKind,
 )
 
@@ -85,7 +85,7 @@ class _XmlRenderer:
         _append_nvset(element, "instance_attributes", f"nodes-{node.id}", node.attributes)
         return element
 
-    def primitive(self, primitive: Primitive) -> etree._Element:
+    def primitive(self, primitive: GeneratedPrimitive) -> etree._Element:
         attributes = {"id": primitive.id, "class": primitive.standard}
         if primitive.provider:
             attributes["provider"] = primitive.provider
@@ -98,7 +98,7 @@ class _XmlRenderer:
             _append_operation(operations, primitive.id, operation)
         return element
 
-    def group(self, group: Group) -> etree._Element:
+    def group(self, group: GeneratedGroup) -> etree._Element:
         element = etree.Element("group", {"id": group.id})
         _append_nvset(element, "meta_attributes", f"{group.id}-meta_attributes", group.meta)
         element.extend(self.primitive(primitive) for primitive in group.primitives)
@@ -108,7 +108,7 @@ class _XmlRenderer:
         element = etree.Element("clone", {"id": clone.id})
         _append_nvset(element, "meta_attributes", f"{clone.id}-meta_attributes", clone.meta)
         child = clone.child
-        element.append(self.group(child) if isinstance(child, Group) else self.primitive(child))
+        element.append(self.group(child) if isinstance(child, GeneratedGroup) else self.primitive(child))
         return element
 
     def order(self, order: Order) -> etree._Element:
@@ -121,7 +121,7 @@ class _XmlRenderer:
             attributes["symmetrical"] = "false"
         return etree.Element("rsc_order", attributes)
 
-    def colocation(self, colocation: Colocation) -> etree._Element:
+    def colocation(self, colocation: GeneratedColocation) -> etree._Element:
         attributes = {
             "id": colocation.id,
             "score": colocation.score,
@@ -132,7 +132,7 @@ class _XmlRenderer:
             attributes["with-rsc-role"] = colocation.with_role
         return etree.Element("rsc_colocation", attributes)
 
-    def location(self, location: Location) -> etree._Element:
+    def location(self, location: GeneratedLocation) -> etree._Element:
         attributes = {"id": location.id, "rsc": location.resource}
         if location.discovery:
             attributes["resource-discovery"] = location.discovery
@@ -144,7 +144,7 @@ class _XmlRenderer:
             element.append(_rule(f"{location.id}-rule", location.rule))
         return element
 
-    def levels(self, levels: tuple[Level, ...]) -> etree._Element:
+    def levels(self, levels: tuple[GeneratedLevel, ...]) -> etree._Element:
         element = etree.Element(walk.LEVELS)
         for number, level in enumerate(levels):
             # Use the ids that crmsh would generate.
@@ -181,7 +181,7 @@ def _nvset(tag: str, identifier: str, pairs: Pairs, parent: etree._Element | Non
     return element
 
 
-def _append_operation(parent: etree._Element, owner: str, operation: Operation) -> None:
+def _append_operation(parent: etree._Element, owner: str, operation: GeneratedOperation) -> None:
     identifier = f"{owner}-{operation.name}-{operation.interval}"
     element = etree.SubElement(
         parent,
@@ -197,7 +197,7 @@ def _append_operation(parent: etree._Element, owner: str, operation: Operation) 
     _append_nvset(element, "instance_attributes", f"{identifier}-instance_attributes", operation.parameters)
 
 
-def _rule(identifier: str, rule: Rule) -> etree._Element:
+def _rule(identifier: str, rule: GeneratedRule) -> etree._Element:
     element = etree.Element("rule", {"id": identifier})
     if rule.any:
         element.set("boolean-op", "or")

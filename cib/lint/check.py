@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 from lxml import etree
 
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.formats.secret import Redactor
-from quorate.cib.lint.rule import Severity
+from quorate.cib.lint.rule import LintSeverity
 from quorate.cib.lint.rules import crm_verify
 from quorate.cib.lint.rules.fence_parameters import fencing_parameter_unknown
-from quorate.cib.lint.run import Finding, lint, select_rules
+from quorate.cib.lint.run import LintFinding, lint, select_rules
 from quorate.cib.pacemaker.agent_metadata import Catalogue, InstalledCatalogue
 from quorate.cib.query.cluster import CibView, read_cib
 from quorate.cib.query.resources import PROMOTED_ROLES
@@ -22,10 +23,13 @@ from quorate.cib.sources.document import Document
 from quorate.lib.errors import Failed, Problem, Unavailable
 
 COLD_START = "cold-start"
-"""The name under which the simulation is allowed to fail, like a lint rule."""
+"""The name with which ``--allow`` accepts a failed simulation, as it accepts a lint rule."""
 
 MAX_SIMULATED_NODES = 100
-"""On a larger cluster the scheduler, which crm_verify also runs, takes minutes."""
+"""The most nodes for which the cold-start simulation and crm_verify are run.
+
+On a larger cluster the scheduler, which crm_verify also runs, takes minutes.
+"""
 _TOO_LARGE = f"the cluster has more than {MAX_SIMULATED_NODES} nodes"
 _CRM_VERIFY_RULES = {rule.id for rule in crm_verify.RULES}
 _MAX_SHOWN = 3
@@ -59,24 +63,31 @@ def check_change(
         return []
     before = None if current is None else read_cib(current)
     after = read_cib(target)
-    findings, skipped = _lint_change(before, after, set(allowed) - {COLD_START}, agents or InstalledCatalogue())
-    if errors := [finding for finding in findings if finding.rule.severity is Severity.ERROR]:
+    wants_cold_start = COLD_START not in allowed and bool(after.members)
+    is_too_large = len(after.hosts) > MAX_SIMULATED_NODES
+    # Lint and the two cold-start simulations mostly wait for other programs, so run them in parallel.
+    with ThreadPoolExecutor() as pool:
+        if wants_cold_start and not is_too_large:
+            old_start = pool.submit(_previous_cold_start, before)
+            new_start = pool.submit(cold_start, target)
+        findings, skipped = _lint_change(before, after, set(allowed) - {COLD_START}, agents or InstalledCatalogue())
+    if errors := [finding for finding in findings if finding.rule.severity is LintSeverity.ERROR]:
         faults = [f"{finding.message} ({finding.rule.id}: {finding.rule.fix})" for finding in errors]
         raise _refusal(
             "the resulting configuration has a new error", faults, sorted({finding.rule.id for finding in errors})
         )
-    # The topology's own warnings cover a new cluster, but they do not use the fence agents' metadata.
+    # A new cluster gets its warnings from the topology reader, but the reader does not use the fence agents' metadata.
     shown = [finding for finding in findings if before or finding.rule is fencing_parameter_unknown]
     warnings = [f"{finding.message} ({finding.rule.id}: {finding.rule.fix})" for finding in shown] + skipped
-    if COLD_START in allowed or not after.members:
+    if not wants_cold_start:
         return warnings
-    if len(after.hosts) > MAX_SIMULATED_NODES:
+    if is_too_large:
         return [*warnings, f"the cold start was not checked: {_TOO_LARGE}"]
     try:
-        old = _previous_cold_start(before)
-        new = cold_start(target)
+        old = old_start.result()
+        new = new_start.result()
     except (Unavailable, Failed) as error:
-        # A CIB that Pacemaker rejects is an old fault if it also rejects the current one.
+        # If Pacemaker also rejects the current CIB, this change has not caused the error.
         if not isinstance(error, Unavailable | SimulationTimeout) and (old or before is None):
             raise
         return [*warnings, f"the cold start was not checked: {error}"]
@@ -98,7 +109,7 @@ def _refusal(summary: str, faults: list[str], names: list[str]) -> Problem:
 
 def _lint_change(
     before: CibView | None, after: CibView, allowed: set[str], agents: Catalogue
-) -> tuple[list[Finding], list[str]]:
+) -> tuple[list[LintFinding], list[str]]:
     """Return the new findings, and a warning if crm_verify had to be left out."""
     cause = _TOO_LARGE
     if len(after.hosts) <= MAX_SIMULATED_NODES:
@@ -110,15 +121,16 @@ def _lint_change(
     return findings, [f"the configuration was not checked with crm_verify: {cause}"]
 
 
-def _new_findings(before: CibView | None, after: CibView, allowed: set[str], agents: Catalogue) -> list[Finding]:
+def _new_findings(before: CibView | None, after: CibView, allowed: set[str], agents: Catalogue) -> list[LintFinding]:
     if before is None or not before.has_fencing_method:
-        # Such a cluster loses nothing, and disabling fencing always takes an explicit setting.
+        # The cluster has no fencing that it could lose, and a topology disables fencing only explicitly.
         allowed = allowed | {"fencing-off"}
-    rules = select_rules(ignore=allowed, min_severity=Severity.WARNING)
-    findings = lint(Document("", after.root), rules, agents, Severity.WARNING)
-    old = lint(Document("", before.root), rules, agents, Severity.WARNING) if before and findings else []
+    rules = select_rules(ignore=allowed, min_severity=LintSeverity.WARNING)
+    findings = lint(Document("", after.root), rules, agents, LintSeverity.WARNING)
+    old = lint(Document("", before.root), rules, agents, LintSeverity.WARNING) if before and findings else []
     if before and not before.primitives and after.primitives:
-        # crm_verify reports the lack of a fencing device even in an empty cluster, where it did no harm yet.
+        # crm_verify also reports a missing fencing device in an empty cluster. That old finding must not hide the same
+        # finding in the new CIB.
         old = [finding for finding in old if finding.rule is not crm_verify.crm_verify_error]
     # A change can alter the wording of an old finding, or the id of its element.
     known = {(finding.rule.id, key) for finding in old for key in (finding.message, finding.id) if key}

@@ -40,7 +40,7 @@ class Relations:
         self._together: dict[tuple[str, bool], list[tuple[str, bool]]] = defaultdict(list)
         for edge in self.colocations:
             ends = (edge.first, edge.first_detail in PROMOTED_ROLES), (edge.then, edge.then_detail in PROMOTED_ROLES)
-            # Two resources that each run with some instance of a clone need not share a node.
+            # Two resources that are each colocated with the same clone can run on different nodes.
             for (name, promoted), other in (ends, ends[::-1]):
                 if promoted or cib.clone_of(name) is None:
                     self._together[name, promoted].append(other)

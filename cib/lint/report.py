@@ -8,15 +8,15 @@ from pathlib import Path
 from urllib.parse import quote
 
 import quorate
-from quorate.cib.lint.rule import Rule, Severity
-from quorate.cib.lint.run import Finding
+from quorate.cib.lint.rule import LintRule, LintSeverity
+from quorate.cib.lint.run import LintFinding
 from quorate.cib.sources.document import Document
 
 _GROUP_SIZE = 5
 _SARIF = "https://json.schemastore.org/sarif-2.1.0.json"
 
 
-def as_text(document: Document, findings: Iterable[Finding]) -> list[str]:
+def as_text(document: Document, findings: Iterable[LintFinding]) -> list[str]:
     """Return one ``file:line: severity: rule: message; fix`` line per finding."""
     return [
         f"{_position(document, finding)}: {finding.rule.severity.value}: {finding.rule.id}: {finding.message}; "
@@ -25,9 +25,9 @@ def as_text(document: Document, findings: Iterable[Finding]) -> list[str]:
     ]
 
 
-def as_grouped_text(document: Document, findings: Iterable[Finding]) -> list[str]:
+def as_grouped_text(document: Document, findings: Iterable[LintFinding]) -> list[str]:
     """Like :func:`as_text`, but indent further findings of a rule below its first, and list at most _GROUP_SIZE."""
-    groups: dict[tuple[str, Severity], list[Finding]] = {}
+    groups: dict[tuple[str, LintSeverity], list[LintFinding]] = {}
     for finding in findings:
         groups.setdefault((finding.rule.id, finding.rule.severity), []).append(finding)
     lines = []
@@ -39,17 +39,19 @@ def as_grouped_text(document: Document, findings: Iterable[Finding]) -> list[str
     return lines
 
 
-def _position(document: Document, finding: Finding) -> str:
+def _position(document: Document, finding: LintFinding) -> str:
     return document.name if finding.line is None else f"{document.name}:{finding.line}"
 
 
-def summary(findings: Sequence[Finding]) -> str:
+def summary(findings: Sequence[LintFinding]) -> str:
     """Return the counts by severity, such as ``2 errors, 1 warning, 0 notes``."""
-    counts = [(sum(finding.rule.severity is severity for finding in findings), severity.value) for severity in Severity]
+    counts = [
+        (sum(finding.rule.severity is severity for finding in findings), severity.value) for severity in LintSeverity
+    ]
     return ", ".join(f"{count} {name}{'' if count == 1 else 's'}" for count, name in counts)
 
 
-def as_json(document: Document, findings: Iterable[Finding]) -> str:
+def as_json(document: Document, findings: Iterable[LintFinding]) -> str:
     """Return a JSON object with the keys ``file`` and ``findings``."""
     entries = [
         {
@@ -66,7 +68,7 @@ def as_json(document: Document, findings: Iterable[Finding]) -> str:
     return json.dumps({"file": document.name, "findings": entries}, indent=2)
 
 
-def as_sarif(document: Document, findings: Iterable[Finding], rules: Sequence[Rule]) -> str:
+def as_sarif(document: Document, findings: Iterable[LintFinding], rules: Sequence[LintRule]) -> str:
     """Return a SARIF 2.1.0 log. *rules* are the rules that were run."""
     index = {rule.id: number for number, rule in enumerate(rules)}
     results = [
@@ -97,7 +99,7 @@ def as_sarif(document: Document, findings: Iterable[Finding], rules: Sequence[Ru
     return json.dumps({"$schema": _SARIF, "version": "2.1.0", "runs": [run]}, indent=2)
 
 
-def _location(document: Document, finding: Finding) -> dict[str, object]:
+def _location(document: Document, finding: LintFinding) -> dict[str, object]:
     physical: dict[str, object] = {"artifactLocation": {"uri": _uri(document.name)}}
     if finding.line is not None:
         physical["region"] = {"startLine": finding.line}
@@ -111,7 +113,7 @@ def _uri(name: str) -> str:
     return Path(name).as_uri() if Path(name).is_absolute() else quote(name)
 
 
-def as_markdown(themes: Iterable[tuple[str, Sequence[Rule]]]) -> str:
+def as_markdown(themes: Iterable[tuple[str, Sequence[LintRule]]]) -> str:
     """Return the rule reference, with one section per (heading, rules) pair in *themes*."""
     lines: list[str] = []
     for theme, rules in themes:

@@ -16,8 +16,11 @@ from quorate.cib.scheduler.verify import VerifyMessages, run_crm_verify
 from quorate.cib.topology.model import Topology
 
 
-class Severity(Enum):
-    """An error breaks the cluster, a warning is wrong for nearly everyone, and a note is a risk that some accept."""
+class LintSeverity(Enum):
+    """An error breaks the cluster.
+
+    A warning is a mistake in nearly every cluster. A note is a risk that some accept.
+    """
 
     ERROR = "error"
     WARNING = "warning"
@@ -25,7 +28,7 @@ class Severity(Enum):
 
     @property
     def rank(self) -> int:
-        """Higher is worse."""
+        """The severity as a number. A higher number is more severe."""
         return ("note", "warning", "error").index(self.value)
 
 
@@ -64,29 +67,29 @@ Check = Callable[[Context], Iterator[Violation]]
 
 
 @dataclass(frozen=True)
-class Rule:
+class LintRule:
     """A check for one known misconfiguration.
 
     *title* names the problem, *why* explains its effect, and *fix* tells the operator what to do.
     """
 
     id: str
-    severity: Severity
+    severity: LintSeverity
     title: str
     why: str
     fix: str
     check: Check
 
 
-def rule(id: str, severity: Severity, title: str, *, why: str, fix: str) -> Callable[[Check], Rule]:
-    """Return a decorator that turns a check function into a :class:`Rule`."""
+def rule(id: str, severity: LintSeverity, title: str, *, why: str, fix: str) -> Callable[[Check], LintRule]:
+    """Return a decorator that turns a check function into a :class:`LintRule`."""
 
-    def declare(check: Check) -> Rule:
-        return Rule(id=id, severity=severity, title=title, why=why, fix=fix, check=check)
+    def declare(check: Check) -> LintRule:
+        return LintRule(id=id, severity=severity, title=title, why=why, fix=fix, check=check)
 
     return declare
 
 
-ERROR = Severity.ERROR
-WARNING = Severity.WARNING
-NOTE = Severity.NOTE
+ERROR = LintSeverity.ERROR
+WARNING = LintSeverity.WARNING
+NOTE = LintSeverity.NOTE

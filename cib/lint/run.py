@@ -9,7 +9,7 @@ from lxml import etree
 
 from quorate.cib.formats.secret import Redactor
 from quorate.cib.formats.yaml_source import suggest
-from quorate.cib.lint.rule import Context, Rule, Severity
+from quorate.cib.lint.rule import Context, LintRule, LintSeverity
 from quorate.cib.lint.rules import RULES
 from quorate.cib.lint.rules.fence_parameters import fencing_parameter_unknown, unchecked_parameters
 from quorate.cib.pacemaker.agent_metadata import BuiltinCatalogue, Catalogue
@@ -19,10 +19,10 @@ from quorate.lib.errors import Problem
 
 
 @dataclass(frozen=True)
-class Finding:
+class LintFinding:
     """A rule violation with its location. *line* is None if the CIB was generated from a topology."""
 
-    rule: Rule
+    rule: LintRule
     message: str
     element: etree._Element
     id: str
@@ -32,10 +32,10 @@ class Finding:
 def select_rules(
     only: Collection[str] = (),
     ignore: Collection[str] = (),
-    min_severity: Severity = Severity.NOTE,
-    among: Collection[Rule] = RULES,
-) -> list[Rule]:
-    """Return the rules *among* these that are in *only* (if any), not in *ignore*, and of at least *min_severity*.
+    min_severity: LintSeverity = LintSeverity.NOTE,
+    among: Collection[LintRule] = RULES,
+) -> list[LintRule]:
+    """Return those rules from *among* that are in *only* (if given), are not in *ignore*, and reach *min_severity*.
 
     Raises Problem for an unknown rule id.
     """
@@ -52,10 +52,10 @@ def select_rules(
 
 def lint(
     document: Document,
-    rules: Iterable[Rule] = RULES,
+    rules: Iterable[LintRule] = RULES,
     agents: Catalogue | None = None,
-    minimum: Severity = Severity.NOTE,
-) -> list[Finding]:
+    minimum: LintSeverity = LintSeverity.NOTE,
+) -> list[LintFinding]:
     """Return the findings of at least *minimum* severity, sorted by line and with secrets redacted.
 
     By default, *agents* covers only ``ocf:quorate``. Raises Unavailable if a rule needs crm_verify and cannot run it.
@@ -65,18 +65,18 @@ def lint(
     findings = []
     for rule in rules:
         for violation in rule.check(context):
-            applied = replace(rule, severity=Severity.NOTE) if violation.advisory else rule
+            applied = replace(rule, severity=LintSeverity.NOTE) if violation.advisory else rule
             element = violation.element
             if applied.severity.rank >= minimum.rank:
                 message = redactor.redact(violation.message)
                 line = document.line(element)
                 findings.append(
-                    Finding(rule=applied, message=message, element=element, id=_nearest_id(element), line=line)
+                    LintFinding(rule=applied, message=message, element=element, id=_nearest_id(element), line=line)
                 )
     return sorted(findings, key=lambda finding: finding.line or 0)
 
 
-def skipped_checks(document: Document, rules: Collection[Rule], agents: Catalogue) -> list[str]:
+def skipped_checks(document: Document, rules: Collection[LintRule], agents: Catalogue) -> list[str]:
     """Return a message for each part of *document* that *rules* cannot check with the metadata in *agents*."""
     if fencing_parameter_unknown not in rules:
         return []

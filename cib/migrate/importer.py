@@ -42,7 +42,7 @@ from quorate.lib.system.addresses import numeric
 UNKNOWN_ADDRESS = "UNKNOWN"
 
 _OPERATOR_STATE = ("target-role", "is-managed", "maintenance", "maintenance-mode", "stop-all-resources")
-"""Temporary settings. In a topology, every load would restore them."""
+"""Temporary settings. They are not imported, because every load of the topology would restore them."""
 _RETRY_LIMITS = ("migration-threshold", "failure-timeout", "start-failure-is-fatal")
 """Settings that were chosen for the old agents, and would override what the clustered agents need."""
 _STORAGE_AGENTS = re.compile(r"Filesystem|LVM.*|drbd.*|iscsi|Raid1|mdraid|rbd|ZFS|crypt|.*\.mount")
@@ -52,7 +52,7 @@ _STORAGE_AGENTS = re.compile(r"Filesystem|LVM.*|drbd.*|iscsi|Raid1|mdraid|rbd|ZF
 class Imported:
     """A topology as YAML *text*, which begins with the *notes* as comments. Neither contains a secret.
 
-    *without_address* names the nodes whose address is unknown. The topology is valid only if there are none.
+    *without_address* names the nodes whose address is unknown. The topology is valid only if all addresses are known.
     """
 
     text: str
@@ -124,7 +124,10 @@ class _Importer:
         self.notes += (f"not imported, stays in the cluster: {other}" for other in self._not_imported(imported))
 
     def _set_if_valid(self, parent: dict[str, Any], key: str, item: object) -> str:
-        """Set *key* in a part of the topology. If that is invalid, undo it and return the reason."""
+        """Set *key* in a part of the topology.
+
+        If the topology becomes invalid, undo the change and return the reason.
+        """
         before = dict(parent)
         parent[key] = item
         try:
@@ -175,7 +178,7 @@ class _Importer:
         return set(imported.values())
 
     def _import_ndb_commits(self, parameters: Mapping[str, Mapping[str, str]]) -> None:
-        """State the kind of commit if NDB is among the services, which are the keys of *parameters*."""
+        """Set ``config.ndb-commits`` if NDB is among the services. The keys of *parameters* are the services' names."""
         if any(name in parameters for name in ndb.SERVICES):
             commits = ndb.suitable_commits(parameters.get("ndb-mgmd", {}))
             self.topology["config"] = {ndb.KEY: commits.value}
@@ -239,14 +242,15 @@ class _Importer:
                 yield f"its storage {other.id} moves between nodes"
         if resource.has_data:
             yield from self._member_obstacles(resource, result, nodes, instances)
-        # Our clones are interleaved, so an instance starts only beside an instance of each clone that it waits for.
+        # Quorate's clones are interleaved. An instance therefore starts only on a node that also runs each clone that
+        # it is ordered after.
         for order in orders if not (clone and clone.interleave) else ():
             parts = cib.primitive_ids(order.first) if is_paired(cib, order) else ()
             if any(set(nodes) - set(self._cold_start.where(part)) for part in parts):
                 yield f"as an interleaved clone it would run only beside {order.first}; make {order.id} optional"
 
     def _colocated_with(self, resource: Primitive) -> list[Primitive]:
-        """Return what must run on the node of *resource*, through any chain of groups and mandatory colocations."""
+        """Return the resources that must run on the node of *resource*, through groups and mandatory colocations."""
         cib = self.cib
         beside: dict[str, set[str]] = defaultdict(set)
         for colocation in (candidate for candidate in all_colocations(cib) if candidate.score >= INFINITY):
@@ -254,7 +258,8 @@ class _Importer:
                 cib.primitive_ids(colocation.dependent), cib.primitive_ids(colocation.primary)
             ):
                 beside[dependent].add(primary)
-                # What follows a single instance is always beside it. A clone also runs without its dependents.
+                # A colocation with an uncloned resource ties both resources together. A clone also runs without its
+                # dependents.
                 if not cib.clone_of(primary):
                     beside[primary].add(dependent)
         colocated = reachable(beside, resource.id)
@@ -263,7 +268,10 @@ class _Importer:
     def _member_obstacles(
         self, resource: Primitive, result: Translation, nodes: list[str], instances: int
     ) -> Iterator[str]:
-        """A database or broker gets a member with its own data on each of *nodes*, so it must have one there now."""
+        """Yield why a database or broker cannot be imported.
+
+        Each of *nodes* must already have a member with its own data.
+        """
         clone = self.cib.clone_of(resource.id)
         listed = ", ".join(nodes)
         if clone is None:

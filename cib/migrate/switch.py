@@ -18,7 +18,7 @@ from lxml import etree
 from quorate.cib.canonical.normalize import configuration
 from quorate.cib.formats.secret import Redactor
 from quorate.cib.lint.check import check_change
-from quorate.cib.migrate.target import Switch, find_switches, switched
+from quorate.cib.migrate.target import AgentSwitch, find_switches, switched
 from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.plan import backups
 from quorate.cib.plan.apply import SettleTimeout, wait_until_settled
@@ -34,7 +34,7 @@ from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import base_id
 from quorate.cib.query.status import failed_operations
 from quorate.cib.query.values import boolean
-from quorate.cib.scheduler.result import Step, StepKind
+from quorate.cib.scheduler.result import ExecutedAction, ExecutedActionKind
 from quorate.cib.scheduler.runner import parse, simulate
 from quorate.cib.sources.live import query
 from quorate.cib.topology.model import SENTINEL
@@ -107,7 +107,7 @@ def _managed(root: etree._Element) -> etree._Element:
     return result
 
 
-def _has_runnable_actions(cib: CibView) -> bool:
+def has_runnable_actions(cib: CibView) -> bool:
     """Whether an operation is running or due, in maintenance mode.
 
     ``crm_resource --wait`` (2.1.5) is not usable there: after a failed probe it waits until its timeout.
@@ -115,10 +115,10 @@ def _has_runnable_actions(cib: CibView) -> bool:
     if cib.root.find(f"status//lrm_rsc_op[@interval='0'][@rc-code='{PENDING_CODE}']") is not None:
         return True
     steps = simulate(cib.root, now=current_time()).steps
-    return any(not _never_completes(cib, step) for step in steps if step.kind == StepKind.RESOURCE)
+    return any(not _never_completes(cib, step) for step in steps if step.kind == ExecutedActionKind.RESOURCE)
 
 
-def _never_completes(cib: CibView, step: Step) -> bool:
+def _never_completes(cib: CibView, step: ExecutedAction) -> bool:
     resource = base_id(step.resource)
     if step.task == "cancel":
         # A monitor that has returned OCF_DEGRADED stays in the history, so every transition cancels it again.
@@ -128,8 +128,11 @@ def _never_completes(cib: CibView, step: Step) -> bool:
     return step.task == "monitor" and any(failed_operations(cib, resource, step.node))
 
 
-def _running_instances(cib: CibView, switches: Sequence[Switch]) -> set[tuple[str, str]]:
-    """Return (resource, node) for each instance to switch. Raises Problem unless the cluster is ready for that."""
+def _running_instances(cib: CibView, switches: Sequence[AgentSwitch]) -> set[tuple[str, str]]:
+    """Return (resource, node) for each instance to switch.
+
+    Raises Problem unless the cluster is ready for the switch.
+    """
     state = simulate(_managed(cib.root), run=False, now=current_time())
     ids = {switch.resource for switch in switches}
     instances = [instance for instance in state.active if instance.resource in ids]
@@ -146,7 +149,8 @@ def _running_instances(cib: CibView, switches: Sequence[Switch]) -> set[tuple[st
     obstacles += sorted(unready)
     obstacles += [f"Pacemaker is about to {action}" for action in state.actions if not action.blocked]
     if any(cib.by_id[name].provider == QUORATE_PROVIDER for name in ids):
-        # It would keep checking the services with our agents, and report the other agents' planned stops as failures.
+        # Quorate's sentinel would keep checking the services, and would report the other agents' planned stops as
+        # failures.
         sentinels = {
             primitive.id
             for primitive in cib.primitives
@@ -164,7 +168,7 @@ class _Migration:
     """The steps of one migration. *running* holds the (resource, node) pairs that must stay active."""
 
     def __init__(
-        self, cluster: Gateway, switches: Sequence[Switch], timeout: SettleTimeout, running: set[tuple[str, str]]
+        self, cluster: Gateway, switches: Sequence[AgentSwitch], timeout: SettleTimeout, running: set[tuple[str, str]]
     ) -> None:
         self.cluster = cluster
         self.switches = switches
@@ -172,7 +176,10 @@ class _Migration:
         self.running = running
 
     def switch_or_restore(self, wanted: CibView, before: CibView) -> str:
-        """Enter maintenance mode and switch. If that fails, switch back and return the reason."""
+        """Enter maintenance mode and switch the agents.
+
+        If the switch fails, restore the old agents and return the reason.
+        """
         self.run("crm_attribute", "--name", _MAINTENANCE, "--update", "true")
         try:
             self._switch_to(wanted)
@@ -186,7 +193,7 @@ class _Migration:
         return ""
 
     def _switch_to(self, source: CibView) -> None:
-        self._wait_while(_has_runnable_actions)
+        self._wait_while(has_runnable_actions)
         current = parse(query(self.cluster))
         target = switched(current, source, self.switches)
         if digest(target) != digest(current):
@@ -203,11 +210,11 @@ class _Migration:
 
     def _probe(self) -> None:
         """Delete the resources' history, and wait for the probes that Pacemaker then runs."""
-        self._wait_while(_has_runnable_actions)
+        self._wait_while(has_runnable_actions)
         for switch in self.switches:
             self.run("crm_resource", "--refresh", "--force", "--resource", switch.clone)
         # The refresh returns before the CIB is updated, so the cluster can look idle.
-        self._wait_while(lambda cib: self._has_old_history(cib) or _has_runnable_actions(cib))
+        self._wait_while(lambda cib: self._has_old_history(cib) or has_runnable_actions(cib))
 
     def _has_old_history(self, cib: CibView) -> bool:
         return any(

@@ -1,4 +1,7 @@
-"""Decide which resources a migration switches, and compute the configuration that results. Nothing here has effects."""
+"""Decide which resources a migration switches, and compute the configuration that results.
+
+These functions have no side effects.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +30,7 @@ _QUALIFIERS = {
 
 
 @dataclass(frozen=True)
-class Switch:
+class AgentSwitch:
     """The primitive *resource*, the only member of *clone*, changes from the agent *old* to *new*."""
 
     resource: str
@@ -36,7 +39,7 @@ class Switch:
     new: str
 
 
-def find_switches(current: CibView, source: CibView) -> tuple[Switch, ...]:
+def find_switches(current: CibView, source: CibView) -> tuple[AgentSwitch, ...]:
     """Return the resources to which *source* gives another agent, where one of the two is ``ocf:quorate``.
 
     Raises:
@@ -53,16 +56,16 @@ def find_switches(current: CibView, source: CibView) -> tuple[Switch, ...]:
                 raise Problem(f"{new.id} must be the only member of an anonymous clone, before and after the switch")
         if old.top_level_id != new.top_level_id:
             raise Problem(f"{new.id}: the cluster's clone is {old.top_level_id}, not {new.top_level_id}; set clone_id")
-        switches.append(Switch(new.id, new.top_level_id, old.agent, new.agent))
+        switches.append(AgentSwitch(new.id, new.top_level_id, old.agent, new.agent))
     return tuple(switches)
 
 
-def switched(current: etree._Element, source: CibView, switches: Sequence[Switch]) -> etree._Element:
+def switched(current: etree._Element, source: CibView, switches: Sequence[AgentSwitch]) -> etree._Element:
     """Return a copy of the CIB *current* in which the clones of *switches* are defined as in *source*.
 
-    So are their constraints that exist in both. In the others, a clone that is no longer promotable is started instead
-    of promoted, because Pacemaker would stop whatever depends on a role that no instance has. The utilization
-    stays as it is in *current*, because a topology cannot state it.
+    Constraints that exist in both CIBs are also taken from *source*. In the other constraints, a clone that is no
+    longer promotable is started instead of promoted, because Pacemaker would stop whatever depends on a role that no
+    instance has. The utilization stays as it is in *current*, because a topology cannot state it.
     """
     result = copy.deepcopy(current)
     cib = read_cib(result)
@@ -83,7 +86,7 @@ def switched(current: etree._Element, source: CibView, switches: Sequence[Switch
 
 
 def _with_utilization(new: etree._Element, old: etree._Element) -> etree._Element:
-    """Return a copy of the clone *new*, whose primitive has the utilization that it has in the clone *old*."""
+    """Return a copy of the clone *new*, with the utilization that its primitive has in the clone *old*."""
     clone = copy.deepcopy(new)
     (primitive,) = clone.findall("primitive")
     for utilization in primitive.findall("utilization"):

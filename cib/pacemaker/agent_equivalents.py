@@ -50,7 +50,7 @@ class Translation:
     generic: str = ""
 
     def carry(self, *same: str, **renamed: str) -> None:
-        """Keep the parameters *same*, and those in *renamed* under their new names."""
+        """Keep the parameters named in *same* unchanged, and keep the parameters in *renamed* under their new names."""
         for old, new in {**{name: name for name in same}, **renamed}.items():
             text = self.remaining.pop(old, "")
             if text:
@@ -101,7 +101,8 @@ def translate(resource: Primitive) -> Translation | None:
         result.parameters = {name: value for name, value in result.parameters.items() if value != defaults.get(name)}
     declared = {parameter.name for parameter in registry.load(result.service).parameters}
     if "packet_filter" in declared and "packet_filter" not in result.parameters:
-        # A topology turns it on by default, which would cut off a member that the CIB does not show, such as garbd.
+        # A topology turns the filter on by default, which would block a member that the CIB does not list, such as
+        # garbd.
         result.parameters["packet_filter"] = "false"
     return result
 

@@ -164,7 +164,7 @@ RESOURCE_META: Mapping[str, Kind] = {
 }
 DEVICE_META: Mapping[str, Kind] = {**RESOURCE_META, "provides": one_of("unfencing")}
 
-# What a topology may choose for every clone.
+# The meta attributes that a topology may set on every clone.
 CLONE_META: Mapping[str, Kind] = {
     **RESOURCE_META,
     "clone-max": COUNT,
@@ -174,14 +174,14 @@ CLONE_META: Mapping[str, Kind] = {
     "ordered": FLAG,
 }
 
-# What a topology may set on the clone of an entry of "services".
+# The meta attributes that a topology may set on the clone of an entry of "services".
 SERVICE_META: Mapping[str, Kind] = {
     **CLONE_META,
     "globally-unique": _FixedFlag("false", "false", "the instances of a service are identical"),
     "interleave": _FixedFlag("true", "true", "otherwise a restart on one node restarts the dependent services on all"),
 }
 
-# What a topology may set on a clone that it defines under "resources".
+# The meta attributes that a topology may set on a clone under "resources".
 ANY_CLONE_META: Mapping[str, Kind] = {**CLONE_META, "globally-unique": FLAG, "interleave": FLAG}
 
 PROMOTABLE_META: Mapping[str, Kind] = {**ANY_CLONE_META, "promoted-max": COUNT, "promoted-node-max": COUNT}
@@ -196,13 +196,14 @@ OPERATION: Mapping[str, Kind] = {
 }
 
 CLUSTER_DEFAULTS: Mapping[str, str] = {
-    # A fallback only, because the scheduler already runs when a failure expires. Pacemaker's default of 15 minutes
-    # would be a long time to leave a service down.
+    # This interval is only a fallback, because the scheduler already runs when a failure expires. Pacemaker's default
+    # of 15 minutes would be a long time to leave a service down.
     "cluster-recheck-interval": "120s",
     # When two nodes fail together, an unresponsive fencing device for one must not delay fencing the other.
     "concurrent-fencing": "true",
     "no-quorum-policy": "stop",
-    # By default, Pacemaker keeps every scheduler input that had an error. This is its limit for those with a warning.
+    # By default, Pacemaker keeps every scheduler input that had an error. Apply the limit that Pacemaker has for inputs
+    # with a warning.
     "pe-error-series-max": "5000",
     # By default one failed start bans an instance from its node. A clone instance has no other node to move to, and
     # starts fail for transient reasons (a busy SST donor, a peer not up yet). So count a failed start towards
@@ -210,8 +211,9 @@ CLUSTER_DEFAULTS: Mapping[str, str] = {
     "start-failure-is-fatal": "false",
     "stonith-action": "reboot",
     "stonith-timeout": "60s",
-    # A new DC takes each recorded operation of its node for a foreign event, and requests the whole CIB for each. The
-    # replies overflow its connection, and nothing is recovered for seconds. With any delay, it makes only one request.
+    # A new DC treats each recorded operation of its own node as an unexpected event, and requests the whole CIB for
+    # each operation. The replies overflow the DC's connection, and nothing is recovered for seconds. With a delay, the
+    # DC makes only one request. This was seen with Pacemaker 3.0.0.
     "transition-delay": "100ms",
 }
 
@@ -265,7 +267,10 @@ _REFUSALS: Mapping[str, Mapping[str, str]] = {
     "cluster option": dict.fromkeys(("node-pending-timeout", "remove-after-stop"), _NOT_IN_TOPOLOGY),
     "operation attribute": dict.fromkeys(("interval", "interval-origin", "role"), _NOT_IN_TOPOLOGY),
 }
-"""Why an option that Pacemaker knows is refused where it is not allowed. It would be wrong to call it unknown."""
+"""The reason for refusing each of these options in the wrong place.
+
+Pacemaker knows these options, so the error must not call them unknown.
+"""
 
 
 def read_options(entry: Entry | None, kinds: Kinds, label: str = "meta attribute") -> Pairs:

@@ -55,7 +55,7 @@ def without_spare_member(cib: CibView) -> Iterator[tuple[Primitive, str]]:
             limit = replicas(clone) if clone.kind == ResourceKind.BUNDLE else number(value(clone.meta, "clone-max"))
             count = len(permitted_nodes(cib, resource.id)[:limit])
         if translation.service == "ndb-data" and count == 2:
-            # NDB's arbitrator is a third vote, unless it is lost together with a data node.
+            # NDB's arbitrator is a third vote, unless the arbitrator is lost together with a data node.
             managers = (service.id for service in cib.services if service.type == "ndb-mgmd")
             count = len({node for name in (resource.id, *managers) for node in permitted_nodes(cib, name)})
         # In this mode, ocf:heartbeat:galera restores the primary component after the peer is fenced.

@@ -18,8 +18,8 @@ from quorate.cib.plan.errors import RolledBack
 from quorate.cib.plan.history_workarounds import delete_probe_records
 from quorate.cib.plan.merge import digest, version
 from quorate.cib.plan.pending_operations import only_stale_operations_pending
-from quorate.cib.plan.plan import Plan
-from quorate.cib.plan.predict import Instance, active_instances, current_time, read_state
+from quorate.cib.plan.plan import CibPlan
+from quorate.cib.plan.predict import PredictedInstance, active_instances, current_time, read_state
 from quorate.cib.plan.push import load, require_tools, require_unchanged
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.status import count_last_failure_records
@@ -30,7 +30,10 @@ from quorate.lib.cluster.remote import Unreachable
 from quorate.lib.errors import Failed, Problem
 
 SETTLE_POLL_INTERVAL = 15
-"""Seconds per ``crm_resource --wait`` call. Between calls we check whether it is waiting for stale operations."""
+"""Seconds per ``crm_resource --wait`` call.
+
+Between calls we check whether crm_resource is waiting for stale operations.
+"""
 VERIFY_ATTEMPTS = 5
 """Checks of a settled cluster, one second apart, before a difference is reported. Promotion scores can be late."""
 
@@ -66,11 +69,11 @@ class _ExpectedState:
 
     config: CanonicalConfig
     instances: Counter[str]
-    describe: Callable[[Instance], str]
+    describe: Callable[[PredictedInstance], str]
 
 
-def _planned_state(plan: Plan) -> _ExpectedState:
-    def describe(instance: Instance) -> str:
+def _planned_state(plan: CibPlan) -> _ExpectedState:
+    def describe(instance: PredictedInstance) -> str:
         role = "" if instance.resource in plan.prediction.assumed_promotions else f" as {instance.role}"
         return f"{instance.resource} on {instance.node}{role}"
 
@@ -78,7 +81,7 @@ def _planned_state(plan: Plan) -> _ExpectedState:
 
 
 def _previous_state(old: etree._Element) -> _ExpectedState:
-    def describe(instance: Instance) -> str:
+    def describe(instance: PredictedInstance) -> str:
         # Ignore node and role: a resource that moved need not move back, and the agents decide on promotion.
         return f"an instance of {instance.resource}"
 
@@ -86,7 +89,7 @@ def _previous_state(old: etree._Element) -> _ExpectedState:
 
 
 def apply(
-    plan: Plan,
+    plan: CibPlan,
     cluster: Gateway,
     *,
     rollback: bool = False,
@@ -163,7 +166,8 @@ def roll_back(
     target = configuration(old)
     if digest(target) != live.digest:
         section = etree.tostring(target, encoding="unicode", with_tail=False)
-        # If this fails, resources restart instead of reloading. That is better than keeping the bad configuration.
+        # If this step fails, resources restart instead of reloading. A restart is better than keeping the bad
+        # configuration.
         with suppress(Failed):
             delete_probe_records(cluster, current)
         load(cluster, current, section, old.get("validate-with", ""), sleep=timeout.sleep)
@@ -172,7 +176,8 @@ def roll_back(
     new_failures = count_last_failure_records(after) - count_last_failure_records(before)
     failed = sorted(new_failures.keys() & before.by_id.keys())
     for resource in failed:
-        # A cleanup during a monitor's first run stalls Pacemaker. The nodes may not have quorate-recover to avoid that.
+        # A cleanup during a monitor's first run stalls Pacemaker. quorate-recover avoids the stall, but may not be
+        # installed on the nodes.
         wait_until_settled(cluster, timeout, timeout.now() + timeout.seconds)
         cluster.run(["crm_resource", "--cleanup", "--resource", resource], timeout=60)
     seconds, deviations = _settle_and_verify(cluster, _previous_state(old), timeout)
@@ -215,7 +220,7 @@ def _settle_and_verify(
 
 
 def _query_with_retry(cluster: Gateway, timeout: SettleTimeout, deadline: float) -> str:
-    """Return the CIB, or an empty string if queries still fail at *deadline*. They fail during a DC election."""
+    """Return the CIB, or an empty string if queries still fail at *deadline*. Queries fail during a DC election."""
     while True:
         try:
             return query(cluster)

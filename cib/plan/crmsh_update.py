@@ -13,7 +13,7 @@ from lxml import etree
 
 from quorate.agents.equivalents import APACHE, service_of_unit
 from quorate.agents.registry import GENERIC_CLASSES
-from quorate.cib.canonical.key import Key, Section
+from quorate.cib.canonical.key import Section, SettingKey
 from quorate.cib.canonical.normalize import configuration, normalize
 from quorate.cib.crmsh.render import crm_text
 from quorate.cib.crmsh.writer import RESOURCE_TAGS
@@ -31,8 +31,8 @@ _USE_PLAN = "use `quorate cib plan` and `quorate cib apply`"
 def render_update(current: etree._Element, target: etree._Element) -> str:
     """Return crmsh text for the objects that differ between two CIBs, or an empty string if there are none.
 
-    *target* must come from :func:`~quorate.cib.plan.update.update`, which deletes no object, and from a topology,
-    which has no rule-based defaults. crmsh would drop parts of those.
+    *target* must come from :func:`~quorate.cib.plan.update.update`, which deletes no object, and from a topology, which
+    has no rule-based defaults. crmsh would drop parts of such defaults.
 
     Raises:
         Problem: crmsh would not load the change correctly, or it gives an existing service another agent.
@@ -72,7 +72,7 @@ def _refuse_replaced_resources(old: etree._Element, new: etree._Element) -> None
     after = normalize(new).settings
     parents = _parents(new)
     for identifier, parent in _parents(old).items():
-        key = Key(Section.RESOURCE, identifier)
+        key = SettingKey(Section.RESOURCE, identifier)
         if before[key] != after[key]:
             raise Problem(
                 f"{identifier} uses {before[key]} in the cluster, and loading {after[key]} would restart it on all "
@@ -84,7 +84,7 @@ def _refuse_replaced_resources(old: etree._Element, new: etree._Element) -> None
 
 
 def _refuse_second_resource(old: CibView, new: CibView) -> None:
-    """Two resources for one server would stop and restart it against each other."""
+    """Raise Problem if two resources would manage one server. Each would stop and restart the other's process."""
     added = {e.type: e.id for e in new.primitives if e.provider == QUORATE_PROVIDER and e.id not in old.by_id}
     generic = [e for e in new.primitives if e.type in GENERIC_CLASSES and e.id not in old.by_id]
     added_units = {_own_unit(resource): resource.id for resource in generic if _own_unit(resource)}

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
 
-from quorate.cib.canonical.key import Key, Part, Section
+from quorate.cib.canonical.key import Section, SettingKey, SettingKind
 from quorate.cib.canonical.normalize import CanonicalConfig
 from quorate.cib.canonical.values import PROPERTY_DEFAULTS
 from quorate.cib.formats import secret
@@ -16,7 +16,7 @@ ADDED = "added"
 REMOVED = "removed"
 CHANGED = "changed"
 
-_NODE_ATTRIBUTE = f"{Section.NODE} {Part.ATTRIBUTE}"
+_NODE_ATTRIBUTE = f"{Section.NODE} {SettingKind.ATTRIBUTE}"
 _OBJECT_KINDS = (Section.RESOURCE, Section.NODE, Section.ALERT)
 """Objects whose addition or removal is reported as one change, together with their settings."""
 
@@ -33,7 +33,7 @@ class Change:
     """One difference between two configurations, with secrets redacted.
 
     Attributes:
-        kind: What changed: a :class:`Section`, a :class:`Part`, or a phrase such as ``node attribute``.
+        kind: What changed: a :class:`Section`, a :class:`SettingKind`, or a phrase such as ``node attribute``.
         action: ADDED, REMOVED or CHANGED.
         subject: The resource, node, constraint or other object. Empty for cluster-wide settings.
         name: The setting within the subject, if any.
@@ -61,7 +61,7 @@ class Change:
 
     @property
     def values(self) -> str:
-        """The old and the new value for display, such as ``10s → 20s``, or the only one, or ""."""
+        """The old and the new value for display, such as ``10s → 20s``. A missing value is left out."""
         return " → ".join(filter(None, (self.old, self.new)))
 
     def as_json(self) -> dict[str, object]:
@@ -73,7 +73,7 @@ def differences(old: CanonicalConfig, new: CanonicalConfig) -> tuple[Change, ...
     """Return the changes from *old* to *new*. The result is empty if and only if they are equivalent."""
     keys = sorted({*old.settings, *new.settings}, key=lambda key: key.path)
     changes: list[Change] = []
-    reported_objects: set[Key] = set()
+    reported_objects: set[SettingKey] = set()
     for key in keys:
         before = old.settings.get(key)
         after = new.settings.get(key)
@@ -104,9 +104,9 @@ def _leftover_note(change: Change, live_side: Side) -> str:
         return "left over from `crm resource ban` (or move); remove it with `crm resource clear`"
     if change.kind == Section.CONSTRAINT and current and change.subject.startswith(("cli-prefer-", "cli-standby-")):
         return "left over from `crm resource move`; remove it with `crm resource clear`"
-    if change.kind == Part.META and change.name == "target-role" and current in ("Stopped", "Unpromoted"):
+    if change.kind == SettingKind.META and change.name == "target-role" and current in ("Stopped", "Unpromoted"):
         return "probably set by `crm resource stop` (or demote)"
-    if change.kind == Part.META and (change.name, current) in (("is-managed", "false"), ("maintenance", "true")):
+    if change.kind == SettingKind.META and (change.name, current) in (("is-managed", "false"), ("maintenance", "true")):
         return "probably set by `crm resource unmanage` (or maintenance)"
     if change.kind == _NODE_ATTRIBUTE and change.name in ("standby", "maintenance") and current in ("on", "true"):
         return f"probably set by `crm node {change.name}`"
@@ -115,18 +115,21 @@ def _leftover_note(change: Change, live_side: Side) -> str:
     return ""
 
 
-def _is_object(key: Key) -> bool:
-    if key.part == Part.OPERATION:
+def _is_object(key: SettingKey) -> bool:
+    if key.part == SettingKind.OPERATION:
         return not key.option
     return key.section in _OBJECT_KINDS and key.part is None
 
 
-def _object_change(key: Key, settings: Mapping[Key, str], action: str) -> Change:
-    """Describe the addition or removal of the object *key*. *settings* are those of the side that has it."""
+def _object_change(key: SettingKey, settings: Mapping[SettingKey, str], action: str) -> Change:
+    """Describe the addition or removal of the object *key*.
+
+    *settings* come from the configuration that has the object.
+    """
     child_keys = [child for child in settings if child.subject == key.subject and key in child.owners]
     children = {child: _redact(child, settings[child]) for child in sorted(child_keys, key=lambda child: child.path)}
-    if key.part == Part.OPERATION:
-        change = Change(Part.OPERATION, action, key.subject, name=key.innermost_name)
+    if key.part == SettingKind.OPERATION:
+        change = Change(SettingKind.OPERATION, action, key.subject, name=key.innermost_name)
         text = " ".join(_format_setting(child.option_path, value) for child, value in children.items())
     else:
         change = Change(key.section, action, key.subject, details=_details(children))
@@ -134,11 +137,11 @@ def _object_change(key: Key, settings: Mapping[Key, str], action: str) -> Change
     return replace(change, new=text) if action == ADDED else replace(change, old=text)
 
 
-def _details(settings: Mapping[Key, str]) -> tuple[str, ...]:
+def _details(settings: Mapping[SettingKey, str]) -> tuple[str, ...]:
     """Format the sorted *settings* of an object, one line per setting or operation."""
     lines: list[str] = []
     for key, value in settings.items():
-        if key.part == Part.OPERATION and key.option:
+        if key.part == SettingKind.OPERATION and key.option:
             lines[-1] += f" {_format_setting(key.option_path, value)}"
         elif key.name is None:
             lines.append(f"{key.part} {value}")
@@ -152,13 +155,13 @@ def _format_setting(path: Iterable[str], value: str) -> str:
     return f"{name}={value}" if value else name
 
 
-def _constraint_change(key: Key, old: CanonicalConfig, new: CanonicalConfig) -> Change:
+def _constraint_change(key: SettingKey, old: CanonicalConfig, new: CanonicalConfig) -> Change:
     if key in new.settings:
         return Change(Section.CONSTRAINT, ADDED, new.constraint_ids.get(key, ""), new=key.subject)
     return Change(Section.CONSTRAINT, REMOVED, old.constraint_ids.get(key, ""), old=key.subject)
 
 
-def _setting_change(key: Key, before: str | None, after: str | None) -> Change:
+def _setting_change(key: SettingKey, before: str | None, after: str | None) -> Change:
     action = _action(before, after)
     old = _redact(key, before or "")
     new = _redact(key, after or "")
@@ -181,19 +184,19 @@ def _action(before: str | None, after: str | None) -> str:
     return REMOVED if after is None else CHANGED
 
 
-def _setting_kind(key: Key) -> str:
+def _setting_kind(key: SettingKey) -> str:
     if key.part is None:
         return key.section
     if key.section != Section.RESOURCE:
         return f"{key.section} {key.part}"
-    return "operation option" if key.part == Part.OPERATION else key.part
+    return "operation option" if key.part == SettingKind.OPERATION else key.part
 
 
 def _combine_replacements(changes: Iterable[Change]) -> Iterator[Change]:
     """Combine the removal and addition of the same constraint id or operation name into one change, if unambiguous."""
     groups: dict[tuple[str, str, str], list[Change]] = {}
     for change in changes:
-        if change.kind == Part.OPERATION and change.action != CHANGED and " " in change.name:
+        if change.kind == SettingKind.OPERATION and change.action != CHANGED and " " in change.name:
             key = (change.kind, change.subject, change.name.split()[0])
         elif change.kind == Section.CONSTRAINT and change.subject:
             key = (change.kind, change.subject, "")
@@ -219,7 +222,7 @@ def _replacement(removed: Change, added: Change) -> Change:
     return replace(added, action=CHANGED, name=name, old=old, new=new)
 
 
-def _redact(key: Key, value: str) -> str:
+def _redact(key: SettingKey, value: str) -> str:
     if value and secret.refusal_reason(key.innermost_name, value) is not None:
         return REDACTED
     return value

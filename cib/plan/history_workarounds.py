@@ -27,7 +27,7 @@ _DUPLICATE_RECORDS = f"{_ALL_PROBE_RECORDS}[@call-id=../lrm_rsc_op[contains(@id,
 _RECREATED_SINCE = (3, 19)
 """The CRM feature set of Pacemaker 2.1.7."""
 DELETE_PROBE_RECORDS = ("cibadmin", "--force", "--delete-all", "--xpath", _DUPLICATE_RECORDS)
-"""The command that deletes them. cibadmin requires ``--force`` with ``--delete-all``."""
+"""The command that deletes the probe records. cibadmin requires ``--force`` with ``--delete-all``."""
 
 
 def probe_records_recur(cib: etree._Element) -> bool:

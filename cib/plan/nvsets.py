@@ -26,7 +26,8 @@ class Editor:
     def set(self, owner: etree._Element, tag: str, name: str, value: str, set_id: str = "") -> None:
         """Make *value* the effective value of *name* in the *tag* sets of *owner*.
 
-        A new nvpair goes into the first set without a rule. If there is none, one is created, preferably as *set_id*.
+        A new nvpair goes into the first set without a rule. If there is no such set, a set is created, preferably with
+        the id *set_id*.
         """
         sets = self._resolver.by_precedence(owner.iterfind(tag))
         current = self._resolver.effective(sets).get(name)
@@ -71,7 +72,7 @@ class Editor:
 
 
 def unset(owner: etree._Element, tag: str, names: Collection[str]) -> None:
-    """Remove *names* from the *tag* sets of *owner*, and the sets that this leaves empty."""
+    """Remove *names* from the *tag* sets of *owner*. Also remove each set that becomes empty."""
     for nvset in owner.findall(tag):
         for pair in nvset.findall("nvpair"):
             if pair.get("name") in names:

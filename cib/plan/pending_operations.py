@@ -3,7 +3,7 @@
 If the first result of a recurring monitor is unexpected, which includes OCF_DEGRADED, Pacemaker records it as the
 resource's last failure and leaves the monitor's own entry pending. A resource has only one last-failure entry, so if
 two monitors are affected, one of them can be recognised only by its age. Since 2.1.7, ``crm_resource --wait`` waits for
-a pending entry until the next result arrives. For a deep check that takes minutes.
+a pending entry until the next result arrives. For a deep monitor, that wait takes minutes.
 """
 
 from __future__ import annotations

@@ -20,7 +20,7 @@ from quorate.cib.plan.history_workarounds import (
     without_probe_records,
 )
 from quorate.cib.plan.merge import Version, merge_configuration, version
-from quorate.cib.plan.predict import Effect, Instance, Prediction, predict
+from quorate.cib.plan.predict import PredictedAction, PredictedInstance, Prediction, predict
 from quorate.cib.plan.reloading import Reloadable, annotate_reloadable, builtin_reloadable_parameters
 from quorate.cib.plan.risk import Risk, outage_risks, risks
 from quorate.lib.errors import Problem
@@ -30,7 +30,7 @@ FORMAT = 2
 
 
 @dataclass(frozen=True)
-class Plan:
+class CibPlan:
     """A configuration change and its predicted consequences.
 
     *base* is the version that the plan applies to, *configuration* the complete target ``<configuration>`` as XML, and
@@ -58,7 +58,7 @@ class Plan:
 
 def make_plan(
     current: etree._Element, new: etree._Element, reloadable: Reloadable = builtin_reloadable_parameters, now: str = ""
-) -> Plan:
+) -> CibPlan:
     """Plan loading the configuration of *new* into the cluster whose CIB is *current*. Neither is modified.
 
     See :func:`~quorate.cib.plan.predict.predict` for *now* and for the errors raised.
@@ -71,7 +71,7 @@ def make_plan(
     prediction = Redactor([current, target]).redact(
         predict(without_probe_records(current), without_probe_records(target), now)
     )
-    return Plan(
+    return CibPlan(
         base=version(current),
         configuration=etree.tostring(configuration(target), encoding="unicode", with_tail=False),
         schema=target.get("validate-with", ""),
@@ -109,13 +109,13 @@ def outages(current: etree._Element, updated: etree._Element, now: str = "") -> 
     return {resource: risk for resource, risk in by_resource.items() if resource not in devices}
 
 
-def save(plan: Plan, file: str) -> None:
+def save(plan: CibPlan, file: str) -> None:
     """Write *plan* to *file* with mode 0600, because it can contain secrets. Raises Problem on failure."""
     text = json.dumps(plan.as_json(include_configuration=True), indent=1) + "\n"
     write_atomically(file, text, private=True)
 
 
-def load(file: str) -> Plan:
+def load(file: str) -> CibPlan:
     """Read a plan from *file*. Raises Problem if it is unreadable or invalid."""
     content = read_bytes(file)
     try:
@@ -134,19 +134,19 @@ def load(file: str) -> Plan:
         raise Problem(f"{file}: invalid plan ({type(error).__name__}: {error}); run `quorate cib plan` again") from None
 
 
-def _decode_plan(data: Mapping[str, Any]) -> Plan:
+def _decode_plan(data: Mapping[str, Any]) -> CibPlan:
     predicted = data["prediction"]
     base = data["base"]
     normalize(data["configuration"])  # Raises Problem if the XML is invalid.
-    return Plan(
+    return CibPlan(
         base=Version(**{**base, "nodes": tuple(base["nodes"])}),
         configuration=data["configuration"],
         schema=data["schema"],
         changes=tuple(_decode_change(change) for change in data["changes"]),
         prediction=Prediction(
-            effects=tuple(Effect(**effect) for effect in predicted["effects"]),
-            before=tuple(Instance(**instance) for instance in predicted["before"]),
-            after=tuple(Instance(**instance) for instance in predicted["after"]),
+            effects=tuple(PredictedAction(**effect) for effect in predicted["effects"]),
+            before=tuple(PredictedInstance(**instance) for instance in predicted["before"]),
+            after=tuple(PredictedInstance(**instance) for instance in predicted["after"]),
             fenced=tuple(predicted["fenced"]),
             recurring_changes=tuple(predicted["recurring_changes"]),
             assumed_promotions=tuple(predicted["assumed_promotions"]),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 
@@ -12,7 +13,7 @@ from quorate.cib.plan.history_workarounds import clear_stale_history
 from quorate.cib.plan.merge import digest
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.scheduler.agent_attributes import set_promotion_scores
-from quorate.cib.scheduler.result import PlannedAction, Simulation, Step, StepKind
+from quorate.cib.scheduler.result import ExecutedAction, ExecutedActionKind, PlannedAction, Simulation
 from quorate.cib.scheduler.runner import MAX_TRANSITIONS, parse, simulate
 from quorate.lib.errors import Failed
 
@@ -21,7 +22,7 @@ _NO_OP_ACTIONS = ("leave",)
 
 
 @dataclass(frozen=True, order=True)
-class Instance:
+class PredictedInstance:
     """An active resource instance. *role* is Started, Promoted or Unpromoted."""
 
     resource: str
@@ -33,7 +34,7 @@ class Instance:
 
 
 @dataclass(frozen=True)
-class Effect:
+class PredictedAction:
     """A predicted action, with the fields of :class:`PlannedAction`. *resource* is empty for node actions.
 
     *already_pending* means that the action would also happen without the change. *transition* counts from 1.
@@ -72,16 +73,16 @@ class Prediction:
         stalls: The actions that Pacemaker plans with the new configuration but can never begin, each with the reason.
     """
 
-    effects: tuple[Effect, ...]
-    before: tuple[Instance, ...]
-    after: tuple[Instance, ...]
+    effects: tuple[PredictedAction, ...]
+    before: tuple[PredictedInstance, ...]
+    after: tuple[PredictedInstance, ...]
     fenced: tuple[str, ...] = ()
     recurring_changes: tuple[str, ...] = ()
     assumed_promotions: tuple[str, ...] = ()
     stalls: tuple[str, ...] = ()
 
     @property
-    def caused(self) -> tuple[Effect, ...]:
+    def caused(self) -> tuple[PredictedAction, ...]:
         """The effects that would not happen without the change."""
         return tuple(effect for effect in self.effects if not effect.already_pending)
 
@@ -99,8 +100,10 @@ def predict(current: etree._Element, new: etree._Element, now: str = "") -> Pred
     when = now or current_time()
     initial = read_state(current, when)
     unscored = {(instance.resource, instance.node) for instance in initial.active} - _with_promotion_score(current)
-    runs = _settle(new, unscored, when)
-    baseline = runs if digest(new) == digest(current) else _settle(current, unscored, when)
+    with ThreadPoolExecutor() as pool:
+        unchanged = None if digest(new) == digest(current) else pool.submit(_settle, current, unscored, when)
+        runs = _settle(new, unscored, when)
+    baseline = unchanged.result() if unchanged else runs
     # crm_simulate repeats the actions whose effect it does not model. Only a loop that the change adds is an error.
     if _remaining_steps(runs[-1]) - _remaining_steps(baseline[-1]):
         raise Failed(
@@ -134,11 +137,11 @@ def read_state(cib: str | etree._Element, now: str = "") -> Simulation:
     return simulate(cib, run=False, now=now or current_time())
 
 
-def active_instances(state: Simulation) -> tuple[Instance, ...]:
+def active_instances(state: Simulation) -> tuple[PredictedInstance, ...]:
     """Return the active instances in *state*, sorted and without orphans."""
     return tuple(
         sorted(
-            Instance(instance.resource, instance.node, instance.role)
+            PredictedInstance(instance.resource, instance.node, instance.role)
             for instance in state.active
             if not instance.orphaned
         )
@@ -153,8 +156,8 @@ def current_time() -> str:
 def _settle(start: etree._Element, unscored: set[tuple[str, str]], now: str) -> tuple[Simulation, ...]:
     """Simulate transitions until no actions remain, or MAX_TRANSITIONS is reached.
 
-    Newly started instances are given a promotion score. The (resource, node) pairs in *unscored* are not, because they
-    already run in the real cluster and their agents have set none.
+    Newly started instances are given a promotion score. The (resource, node) pairs in *unscored* get no score, because
+    they already run in the real cluster and their agents have set no score.
     """
     runs = [simulate(start, now=now)]
     while len(runs) < MAX_TRANSITIONS:
@@ -167,11 +170,13 @@ def _settle(start: etree._Element, unscored: set[tuple[str, str]], now: str) -> 
     return tuple(runs)
 
 
-def _remaining_steps(run: Simulation) -> set[Step]:
-    # A simulated node never leaves, so its shutdown is requested in every transition. A stalled one also repeats
+def _remaining_steps(run: Simulation) -> set[ExecutedAction]:
+    # A simulated node never leaves, so its shutdown is requested in every transition. A stalled transition also repeats
     # its pseudo-actions.
     return {
-        step for step in run.steps if step.task != "do_shutdown" and not (run.stalls and step.kind == StepKind.PSEUDO)
+        step
+        for step in run.steps
+        if step.task != "do_shutdown" and not (run.stalls and step.kind == ExecutedActionKind.PSEUDO)
     }
 
 
@@ -185,7 +190,9 @@ def _with_promotion_score(cib: etree._Element) -> set[tuple[str, str]]:
     }
 
 
-def _assumed_promotions(cib: etree._Element, before: Iterable[Instance], after: Iterable[Instance]) -> tuple[str, ...]:
+def _assumed_promotions(
+    cib: etree._Element, before: Iterable[PredictedInstance], after: Iterable[PredictedInstance]
+) -> tuple[str, ...]:
     """Return the promotable resources with an instance that is new or has no promotion score yet."""
     scored = _with_promotion_score(cib)
     promotable = {instance.resource for instance in after if instance.role in ("Promoted", "Unpromoted")}
@@ -202,8 +209,8 @@ def _key(action: PlannedAction) -> tuple[str, str, str, str]:
     return (action.kind, action.resource, action.node, action.to)
 
 
-def _effect(action: PlannedAction, number: int, already_pending: bool) -> Effect:
-    return Effect(
+def _effect(action: PlannedAction, number: int, already_pending: bool) -> PredictedAction:
+    return PredictedAction(
         kind=action.kind,
         resource=action.resource,
         node=action.node,
@@ -221,7 +228,7 @@ def _recurring_changes(runs: Iterable[Simulation], affected: set[str]) -> tuple[
     nodes_by_operation: dict[tuple[str, str, int], list[str]] = {}
     for run in runs:
         for step in run.steps:
-            if step.kind == StepKind.RESOURCE and step.interval and step.resource not in affected:
+            if step.kind == ExecutedActionKind.RESOURCE and step.interval and step.resource not in affected:
                 nodes_by_operation.setdefault((step.resource, step.task, step.interval), []).append(step.node)
     return tuple(
         f"{resource}: {'cancel monitor' if task == 'cancel' else f'schedule {task}'} every "

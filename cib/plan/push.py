@@ -51,7 +51,10 @@ def require_unchanged(base: Version, live: Version, name: str) -> None:
 
 
 def require_tools() -> None:
-    """Raise Unavailable unless this machine can prepare and verify a change. Call it before anything is changed."""
+    """Raise Unavailable unless this machine can prepare and verify a change.
+
+    Call this function before anything is changed.
+    """
     if missing := [program for program in ("crm_diff", "crm_simulate") if not shutil.which(program)]:
         raise Unavailable(
             f"this machine needs {' and '.join(missing)} to prepare and verify the change; nothing was changed. "

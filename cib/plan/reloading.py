@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import cache
 
-from quorate.cib.canonical.key import Key, Part, Section
+from quorate.cib.canonical.key import Section, SettingKey, SettingKind
 from quorate.cib.canonical.normalize import CanonicalConfig
 from quorate.cib.pacemaker.agent_metadata import BuiltinCatalogue, parse_metadata_output, valid_agent_name
 from quorate.cib.plan.diff import Change
@@ -45,8 +45,8 @@ def annotate_reloadable(
 
 
 def _annotate(change: Change, old: CanonicalConfig, new: CanonicalConfig, reloadable: Reloadable) -> Change:
-    key = Key(Section.RESOURCE, change.subject)
-    if change.kind != Part.PARAMETER or change.note or old.settings.get(key) != new.settings.get(key):
+    key = SettingKey(Section.RESOURCE, change.subject)
+    if change.kind != SettingKind.PARAMETER or change.note or old.settings.get(key) != new.settings.get(key):
         return change
     agent = new.settings.get(key, "")
     parameters = None if agent.startswith("stonith:") else reloadable(agent)

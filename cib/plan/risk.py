@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 
-from quorate.cib.canonical.key import Key, Part, Section
+from quorate.cib.canonical.key import Section, SettingKey, SettingKind
 from quorate.cib.canonical.normalize import CanonicalConfig
 from quorate.cib.plan.diff import REMOVED, Change
-from quorate.cib.plan.predict import Effect, Prediction
+from quorate.cib.plan.predict import PredictedAction, Prediction
 from quorate.cib.query.resources import STATEFUL_AGENTS
 
 _DISRUPTIVE_ACTIONS = ("stop", "restart", "recover", "move", "demote")
@@ -57,7 +57,7 @@ def _fencing(prediction: Prediction) -> Iterator[Risk]:
 
 
 def outage_risks(prediction: Prediction, new: CanonicalConfig) -> dict[str, Risk]:
-    """Return a risk for each primitive, by id, of which no instance would be active for a time or for good."""
+    """Return a risk for each primitive, by id, that would have no active instance, temporarily or permanently."""
     return dict([*_last_instance_stops(prediction, new), *_outages(prediction, new)])
 
 
@@ -67,7 +67,7 @@ def _last_instance_stops(prediction: Prediction, new: CanonicalConfig) -> Iterat
     for resource in sorted(stopped - after):
         reason = (
             "will not run on any node"
-            if Key(Section.RESOURCE, resource) in new.settings
+            if SettingKey(Section.RESOURCE, resource) in new.settings
             else "is removed while running"
         )
         yield resource, Risk("last-instance", f"{resource} {reason}: its last active instance stops")
@@ -84,7 +84,7 @@ def _outages(prediction: Prediction, new: CanonicalConfig) -> Iterator[tuple[str
         nodes_by_resource.setdefault(instance.resource, set()).add(instance.node)
     for (resource, _), nodes in sorted(interrupted.items()):
         active_nodes = nodes_by_resource.get(resource, set())
-        fencing = new.settings.get(Key(Section.RESOURCE, resource), "").startswith("stonith:")
+        fencing = new.settings.get(SettingKey(Section.RESOURCE, resource), "").startswith("stonith:")
         if not active_nodes or not active_nodes <= nodes or fencing or resource not in after:
             continue  # A resource that stops everywhere is reported as "last-instance".
         if len(active_nodes) > 1:
@@ -99,7 +99,7 @@ def _outages(prediction: Prediction, new: CanonicalConfig) -> Iterator[tuple[str
             yield resource, Risk("restart-only", f"the only instance of {resource} {action}, causing an outage")
 
 
-def _describe_action(effect: Effect) -> str:
+def _describe_action(effect: PredictedAction) -> str:
     if effect.kind == "move":
         return f"moves from {effect.node} to {effect.to}"
     return f"{'stops' if effect.kind == 'stop' else 'restarts'} on {effect.node}"
@@ -117,10 +117,14 @@ def _removed_resources(changes: Iterable[Change], old: CanonicalConfig) -> Itera
         if change.kind == Section.RESOURCE and change.action == REMOVED:
             agent = change.old.rpartition(":")[2].lower()
             clone = next(
-                (key.subject for key, value in old.settings.items() if key.part == Part.OF and value == change.subject),
+                (
+                    key.subject
+                    for key, value in old.settings.items()
+                    if key.part == SettingKind.OF and value == change.subject
+                ),
                 "",
             )
-            promotable = old.settings.get(Key(Section.RESOURCE, clone, Part.META, "promotable")) == "true"
+            promotable = old.settings.get(SettingKey(Section.RESOURCE, clone, SettingKind.META, "promotable")) == "true"
             if promotable or any(name in agent for name in STATEFUL_AGENTS):
                 yield Risk("removes-data-service", f"the stateful service {change.subject} ({change.old}) is removed")
         if change.kind == Section.RESOURCE and change.action == REMOVED and change.old.startswith("stonith:"):
@@ -129,8 +133,8 @@ def _removed_resources(changes: Iterable[Change], old: CanonicalConfig) -> Itera
 
 def _disabled_safeguards(old: CanonicalConfig, new: CanonicalConfig) -> Iterator[Risk]:
     def changes_to(name: str, *values: str) -> bool:
-        before = old.settings.get(Key(Section.PROPERTY, name))
-        after = new.settings.get(Key(Section.PROPERTY, name))
+        before = old.settings.get(SettingKey(Section.PROPERTY, name))
+        after = new.settings.get(SettingKey(Section.PROPERTY, name))
         return after in values and before != after
 
     if changes_to("stonith-enabled", "false") or changes_to("fencing-enabled", "false"):
@@ -142,7 +146,7 @@ def _disabled_safeguards(old: CanonicalConfig, new: CanonicalConfig) -> Iterator
     if changes_to("stop-all-resources", "true"):
         yield Risk("stop-all", "stop-all-resources stops every resource")
     loses_last_device = _has_fence_device(old) and not _has_fence_device(new)
-    if loses_last_device and new.settings.get(Key(Section.PROPERTY, "stonith-enabled")) != "false":
+    if loses_last_device and new.settings.get(SettingKey(Section.PROPERTY, "stonith-enabled")) != "false":
         yield Risk("no-device", "fencing is enabled but no device remains: a node failure will block recovery")
 
 

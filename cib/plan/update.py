@@ -53,9 +53,9 @@ def update(current: etree._Element, new: etree._Element, implied: Collection[str
     Args:
         current: The cluster's CIB. Objects and settings that *new* does not mention are kept.
         new: A complete CIB, usually generated from a topology.
-        implied: What in *new* is only Quorate's default. Such a property or resource default never replaces a value,
-            and is not added to a cluster that has resources, whose behaviour it would change. Such an order
-            constraint is omitted if it would close a cycle.
+        implied: The names of the settings in *new* that are only Quorate's defaults. An implied property or resource
+            default never replaces a value, and is not added to a cluster that has resources, whose behaviour it would
+            change. An implied order constraint is omitted if it would close a cycle.
 
     Raises:
         Problem: *new* cannot be merged, for example because one of its ids belongs to another kind of object.
@@ -111,7 +111,10 @@ def _update_nodes(editor: Editor, target: etree._Element, source: etree._Element
 
 
 def _update_constraints(result: etree._Element, new: etree._Element, implied: Collection[str]) -> Iterator[str]:
-    """Add or replace constraints by id, unless the cluster has the same one. Yield a warning for each omitted order."""
+    """Add or replace constraints by id, unless the cluster has an equivalent constraint.
+
+    Yield a warning for each omitted order.
+    """
     target = configuration(result)
     source = configuration(new)
     ours = Resolver(source)
@@ -150,7 +153,10 @@ def _update_constraints(result: etree._Element, new: etree._Element, implied: Co
 
 
 def _ordered_actions(cib: CibView, order: Edge) -> Iterator[tuple[tuple[str, str], tuple[str, str]]]:
-    """Yield the (top-level resource, action) that comes first and the one that waits, and the inverse if it applies."""
+    """Yield the two (top-level resource, action) pairs of *order* in sequence.
+
+    Also yield the inverse order if that applies.
+    """
     first = cib.top_level_id(order.first)
     then = cib.top_level_id(order.then)
     if first != then:
@@ -160,7 +166,7 @@ def _ordered_actions(cib: CibView, order: Edge) -> Iterator[tuple[tuple[str, str
 
 
 def level_key(level: etree._Element) -> tuple[str | None, ...]:
-    """Return the target and the index of a ``<fencing-level>``. They identify it, because its id is arbitrary."""
+    """Return the target and the index of a ``<fencing-level>``. These two identify a level, whose id is arbitrary."""
     return tuple(map(level.get, _LEVEL_KEY))
 
 
@@ -181,7 +187,10 @@ def _services(section: etree._Element) -> list[etree._Element]:
 
 
 def _give_services_recovery_defaults(editor: Editor, target: etree._Element, source: etree._Element) -> None:
-    """Set the retry limits that the cluster has no default for on the services' clones, to affect only them."""
+    """Set the retry limits for which the cluster has no default.
+
+    Set the limits on Quorate's clones, so that no other resource is affected.
+    """
     stated = {service.get("id") for service in _services(source)}
     wanted = {pair.get("name"): pair.get("value") for pair in source.xpath("rsc_defaults/*[not(rule)]/nvpair")}
     defaults = editor.values(_section(target, "rsc_defaults"), "meta_attributes")
@@ -194,7 +203,10 @@ def _give_services_recovery_defaults(editor: Editor, target: etree._Element, sou
 
 
 def _allow_start_retries(editor: Editor, target: etree._Element, source: etree._Element) -> Iterator[str]:
-    """Set the one property that the clustered agents depend on, which Pacemaker does not offer per resource."""
+    """Set ``start-failure-is-fatal``, which the clustered agents need.
+
+    Pacemaker offers this option only as a cluster property.
+    """
     names = ", ".join(service.get("id", "") for service in _services(source) if service.get("type") in _RETRYING_AGENTS)
     properties = _section(target, "crm_config")
     value = editor.values(properties, "cluster_property_set").get(_FATAL_START)
@@ -211,7 +223,7 @@ def _allow_start_retries(editor: Editor, target: etree._Element, source: etree._
 def _require_unique_ids(target: etree._Element) -> None:
     seen: dict[str, etree._Element] = {}
     for element in target.iterfind(".//*[@id]"):
-        # These ids are references, or names that may equal a resource's.
+        # The ids of these elements are references, or are names that may equal a resource's id.
         if element.tag not in ("node", "resource_ref", "obj_ref", "role", "acl_target", "acl_group"):
             other = seen.setdefault(element.get("id", ""), element)
             if other is not element:

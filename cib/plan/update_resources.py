@@ -7,7 +7,7 @@ from collections import defaultdict
 
 from lxml import etree
 
-from quorate.cib.canonical.key import Key, Part, Section
+from quorate.cib.canonical.key import Section, SettingKey, SettingKind
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.crmsh.writer import RESOURCE_TAGS
 from quorate.cib.formats import secret
@@ -87,7 +87,7 @@ class _Merger:
         old.tag = new.tag
         before = self.before[identifier]
         after = self.after[identifier]
-        agent = Key(Section.RESOURCE, identifier)
+        agent = SettingKey(Section.RESOURCE, identifier)
         same_agent = before.get(agent) == after.get(agent)
         secrets = {
             key: value for key, value in before.items() if same_agent and key not in after and _is_secret(key, value)
@@ -102,18 +102,23 @@ class _Merger:
             self.editor.merge(old, new, tag)
 
 
-def _is_secret(key: Key, value: str) -> bool:
-    if key.part != Part.PARAMETER or key.condition:
+def _is_secret(key: SettingKey, value: str) -> bool:
+    if key.part != SettingKind.PARAMETER or key.condition:
         return False
     # cibsecret leaves "lrm://" in place of the value.
     return value == "lrm://" or secret.refusal_reason(key.innermost_name, value) is not None
 
 
-def _definitions(section: etree._Element) -> dict[str, dict[Key, str]]:
+def _definitions(section: etree._Element) -> dict[str, dict[SettingKey, str]]:
     """Map each resource id to its canonical agent, parameters and operations."""
-    definitions: dict[str, dict[Key, str]] = defaultdict(dict)
+    definitions: dict[str, dict[SettingKey, str]] = defaultdict(dict)
     for key, value in normalize(section).settings.items():
-        if key.section == Section.RESOURCE and key.part in (None, Part.PARAMETER, Part.OPERATION, Part.BUNDLE):
+        if key.section == Section.RESOURCE and key.part in (
+            None,
+            SettingKind.PARAMETER,
+            SettingKind.OPERATION,
+            SettingKind.BUNDLE,
+        ):
             definitions[key.subject][key] = value
     return definitions
 

@@ -13,21 +13,24 @@ from quorate.cib.query.placement import locations_of, rule_attributes
 from quorate.cib.query.resources import PROMOTED_ROLES, ResourceKind, TopLevelResource, base_id
 from quorate.cib.query.status import FAILURE_ATTRIBUTE, recorded_resources
 from quorate.cib.scheduler.agent_attributes import PROMOTION_PREFIX, agent_attributes
-from quorate.cib.scheduler.result import ActiveInstance, Simulation
+from quorate.cib.scheduler.result import SimulatedInstance, Simulation
 from quorate.cib.scheduler.runner import settle, steady_state
 from quorate.cib.scheduler.time_limit import TimeLimit
 from quorate.lib.errors import Failed, Inconclusive
 
 
 @dataclass(frozen=True)
-class Baseline:
-    """The *state* without faults. It continues the CIB's status section if *recorded*, and is a cold start if not."""
+class ProofBaseline:
+    """The *state* without faults.
+
+    If *recorded*, the state comes from the CIB's status section. Otherwise it is the result of a cold start.
+    """
 
     state: Simulation
     recorded: bool
 
 
-def find_baseline(cib: CibView, timeout: float, time_limit: TimeLimit) -> Baseline:
+def find_baseline(cib: CibView, timeout: float, time_limit: TimeLimit) -> ProofBaseline:
     """Return the recorded state if it shows a complete, healthy cluster, or else the result of starting all nodes.
 
     Stickiness and promotion make placement depend on history, so only the recorded state predicts a running cluster.
@@ -37,7 +40,7 @@ def find_baseline(cib: CibView, timeout: float, time_limit: TimeLimit) -> Baseli
     transient = _transient_names(cib)
     if (
         any(recorded_resources(cib))
-        and cib.root.get("crm_feature_set")  # Without it, the scheduler ignores the fail counts that are injected.
+        and cib.root.get("crm_feature_set")  # Without a feature set, the scheduler ignores injected fail counts.
         and not any(
             match and base_id(match["resource"]) in cib.by_id for match in map(FAILURE_ATTRIBUTE.fullmatch, transient)
         )
@@ -48,13 +51,13 @@ def find_baseline(cib: CibView, timeout: float, time_limit: TimeLimit) -> Baseli
             state = transitions[-1]
             if state.settled and state.quorum and not state.offline and not any(item.failed for item in state.active):
                 _require_no_pending_demotion(transitions[0])
-                return Baseline(state, recorded=True)
-    return Baseline(steady_state(cib.root, timeout=timeout, time_limit=time_limit), recorded=False)
+                return ProofBaseline(state, recorded=True)
+    return ProofBaseline(steady_state(cib.root, timeout=timeout, time_limit=time_limit), recorded=False)
 
 
 def _require_no_pending_demotion(first: Simulation) -> None:
-    # Even an idle cluster can have one, which the next event triggers. A fault then shares its transition, and the
-    # changing promotion scores can promote another node than the demotion alone would.
+    # Even an idle cluster can have a pending demotion, which the next event triggers. A fault would share its
+    # transition with that demotion, and the changed scores can then promote a different node.
     for step in first.steps:
         if step.task == "demote":
             raise Inconclusive(
@@ -78,11 +81,11 @@ def is_disabled(cib: CibView, resource: str) -> bool:
 
 
 def coverage_gaps(cib: CibView, invariants: Invariants, state: Simulation) -> Iterator[str]:
-    """Yield a message for each service about which simulations that start from *state* prove nothing."""
+    """Yield a message for each service that the simulations from *state* do not test."""
     unmodelled = unmodelled_attributes(cib)
     transient = _transient_names(cib)
     services = [service for service in cib.top_level.values() if not service.has_fence_device]
-    by_owner: dict[str, list[ActiveInstance]] = {}
+    by_owner: dict[str, list[SimulatedInstance]] = {}
     for item in state.active:
         by_owner.setdefault(item.owner, []).append(item)
     for service in services:
@@ -100,7 +103,7 @@ def coverage_gaps(cib: CibView, invariants: Invariants, state: Simulation) -> It
 
 
 def _missing_role(
-    cib: CibView, service: TopLevelResource, state: Simulation, active: list[ActiveInstance]
+    cib: CibView, service: TopLevelResource, state: Simulation, active: list[SimulatedInstance]
 ) -> str | None:
     enabled = [name for name in service.primitives if not is_disabled(cib, name)]
     if stopped := [name for name in enabled if not state.where(name)]:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from quorate.cib.query.cluster import CibView
-from quorate.cib.scheduler.result import ActiveInstance, Simulation
+from quorate.cib.scheduler.result import SimulatedInstance, Simulation
 
 NOT_RUNNING = 7
 ERROR = 1
@@ -23,7 +23,7 @@ class NodeLoss:
 
 
 @dataclass(frozen=True)
-class Failure:
+class MonitorFailure:
     """The recurring monitor (*interval* in ms) of *instance* on *node* returns *rc*. The restart succeeds."""
 
     instance: str
@@ -61,7 +61,7 @@ class Split:
         return f"split {' '.join(self.side)} | {' '.join(self.other)}{suffix}"
 
 
-Event = NodeLoss | Failure | FailedStart | Split
+Event = NodeLoss | MonitorFailure | FailedStart | Split
 
 
 @dataclass(frozen=True)
@@ -78,7 +78,7 @@ class Case:
         match self.events[0]:
             case NodeLoss(nodes):
                 return "loss" if len(nodes) == 1 else f"loss of {len(nodes)}"
-            case Failure():
+            case MonitorFailure():
                 return "failure"
             case FailedStart():
                 return "failed start"
@@ -89,12 +89,12 @@ class Case:
         return ", then ".join(str(event) for event in self.events)
 
 
-def failures(cib: CibView, state: Simulation) -> Iterator[Failure | FailedStart]:
+def failures(cib: CibView, state: Simulation) -> Iterator[MonitorFailure | FailedStart]:
     """Yield a monitor failure and a failed start for each monitored instance that is active in *state*."""
     for active in _injectable_instances(cib, state):
         interval = cib.by_id[active.resource].monitor_interval(active.role)
         if interval is not None:
-            yield Failure(active.instance, active.node, interval)
+            yield MonitorFailure(active.instance, active.node, interval)
             yield FailedStart(active.instance, active.node, interval)
 
 
@@ -105,7 +105,7 @@ def remote_losses(cib: CibView, state: Simulation) -> Iterator[NodeLoss]:
             yield NodeLoss((name,))
 
 
-def _injectable_instances(cib: CibView, state: Simulation) -> list[ActiveInstance]:
+def _injectable_instances(cib: CibView, state: Simulation) -> list[SimulatedInstance]:
     """Return the managed instances of configured primitives. A failed remote connection counts as a node loss."""
     return [
         active

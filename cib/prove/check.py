@@ -30,12 +30,12 @@ from quorate.cib.query.nvpairs import value
 from quorate.cib.query.placement import locations_of, preferences
 from quorate.cib.query.resources import PROMOTED_ROLES, base_id
 from quorate.cib.query.values import INFINITY, boolean
-from quorate.cib.scheduler.result import ActiveInstance, Simulation, StepKind
+from quorate.cib.scheduler.result import ExecutedActionKind, SimulatedInstance, Simulation
 from quorate.cib.scheduler.runner import parse
 
 
 @dataclass(frozen=True)
-class Violation:
+class InvariantViolation:
     """A violation of one invariant.
 
     Attributes:
@@ -76,7 +76,7 @@ class InvariantChecker:
         self.counts = self.count_all(self._baseline)
         """The number of instances of each service in the baseline, excluding fencing devices."""
 
-    def count_all(self, active: Iterable[ActiveInstance]) -> Mapping[str, int]:
+    def count_all(self, active: Iterable[SimulatedInstance]) -> Mapping[str, int]:
         """Count the complete instances of each service: the minimum over its primitives that run in the baseline.
 
         If a service has promoted instances in the baseline, only those count.
@@ -92,23 +92,23 @@ class InvariantChecker:
             if not service.has_fence_device
         }
 
-    def check_baseline(self) -> Iterator[Violation]:
+    def check_baseline(self) -> Iterator[InvariantViolation]:
         """Yield the violations that exist without any fault."""
         for name, stall in {
             self._cib.top_level_id(candidate.resource): candidate for candidate in reversed(self._stalls)
         }.items():
             if self._invariants.progress:
-                yield Violation(PROGRESS, subject=name, node=stall.node, message=str(stall), phase=-1)
+                yield InvariantViolation(PROGRESS, subject=name, node=stall.node, message=str(stall), phase=-1)
         for name, active in self.counts.items():
             minimum = self._minimum(name)
             explicit = name in self._invariants.services or self._invariants.active > 1
             if active < minimum and (active or (explicit and not unmodelled_attributes(self._cib))):
                 message = f"{name} has {active} active with every node online; {minimum} required"
-                yield Violation(ACTIVE, subject=name, node="", message=message, phase=-1)
+                yield InvariantViolation(ACTIVE, subject=name, node="", message=message, phase=-1)
 
-    def check(self, phases: tuple[Phase, ...]) -> list[Violation]:
+    def check(self, phases: tuple[Phase, ...]) -> list[InvariantViolation]:
         """Return the violations in *phases*, which are consecutive except for the two sides of a network partition."""
-        violations: list[Violation] = []
+        violations: list[InvariantViolation] = []
         for index, phase in enumerate(phases):
             if phase.quorate:
                 violations += self._check_active(index, phase, phases[:index])
@@ -128,7 +128,7 @@ class InvariantChecker:
     def _minimum(self, name: str) -> int:
         return self._invariants.min_active(name, self._cib.top_level[name].primitives)
 
-    def _check_active(self, index: int, phase: Phase, earlier: tuple[Phase, ...]) -> Iterator[Violation]:
+    def _check_active(self, index: int, phase: Phase, earlier: tuple[Phase, ...]) -> Iterator[InvariantViolation]:
         before = self.count_all(healthy(phase.before))
         survivors = self.count_all(item for item in healthy(phase.before) if not phase.affects(item))
         ends = [
@@ -146,11 +146,11 @@ class InvariantChecker:
             if name in self._cib.remotes and name in phase.lost:
                 continue
             remaining = min(survivors[name], *(end[name] for end in ends)) if replicated else ends[-1][name]
-            # Several faults in a row can use up every node, whatever the configuration.
+            # Several faults in a row can leave no node that may run the service, whatever the configuration.
             if remaining < minimum and (
                 not earlier or phase.healing or self._spare_nodes(name, (*earlier, phase)) >= minimum
             ):
-                yield Violation(
+                yield InvariantViolation(
                     ACTIVE,
                     subject=name,
                     node="",
@@ -158,8 +158,8 @@ class InvariantChecker:
                     phase=index,
                 )
 
-    def _check_majority(self, phase: Phase) -> Iterator[Violation]:
-        """The loss of one node must leave a majority, both of the cluster's votes and of each service's members."""
+    def _check_majority(self, phase: Phase) -> Iterator[InvariantViolation]:
+        """Check that the loss of one node leaves a majority of the cluster's votes, and of each service's members."""
         remaining = self.count_all(healthy(phase.final))
         # With a watchdog, a node without quorum resets itself.
         resets = self._cib.watchdog and self._cib.no_quorum_policy != "ignore"
@@ -167,7 +167,7 @@ class InvariantChecker:
             if not 0 < self._minimum(name) <= count:
                 continue
             if not phase.quorate and (resets or remaining[name] < self._minimum(name)):
-                yield Violation(
+                yield InvariantViolation(
                     ACTIVE,
                     subject=name,
                     node="",
@@ -175,33 +175,33 @@ class InvariantChecker:
                     phase=0,
                 )
             elif name in self._fragile and any(item.owner == name and phase.affects(item) for item in self._baseline):
-                yield Violation(ACTIVE, subject=name, node="", message=self._fragile[name], phase=0)
+                yield InvariantViolation(ACTIVE, subject=name, node="", message=self._fragile[name], phase=0)
 
-    def _check_traffic(self, phase: Phase) -> Iterator[Violation]:
+    def _check_traffic(self, phase: Phase) -> Iterator[InvariantViolation]:
         for address in self._addresses:
             for node in sorted(phase.lost.intersection(phase.before.where(address))):
                 if (address, "start") in phase.waiting_for_fencing:
                     message = f"{address} does not move if {node} is lost together with its fencing device"
-                    yield Violation(TRAFFIC, subject=address, node=node, message=message, phase=0)
+                    yield InvariantViolation(TRAFFIC, subject=address, node=node, message=message, phase=0)
 
-    def _check_progress(self, index: int, phase: Phase) -> Iterator[Violation]:
+    def _check_progress(self, index: int, phase: Phase) -> Iterator[InvariantViolation]:
         known = {(stall.task, stall.resource) for stall in self._stalls}
         for stall in phase.final.stalls:
             if (stall.task, stall.resource) not in known:
                 message = str(stall) if phase.quorate else f"without quorum, {stall}"
-                yield Violation(
+                yield InvariantViolation(
                     PROGRESS, subject=stall.resource or stall.node, node=stall.node, message=message, phase=index
                 )
         for stall in (stall for transition in phase.resumed for stall in transition.stalls):
             if (stall.task, stall.resource) not in known:
                 known.add((stall.task, stall.resource))
                 message = f"without quorum and after an interrupted transition, {stall}"
-                yield Violation(
+                yield InvariantViolation(
                     PROGRESS, subject=stall.resource or stall.node, node=stall.node, message=message, phase=index
                 )
 
     def _spare_nodes(self, service: str, phases: tuple[Phase, ...]) -> int:
-        """Count the online nodes that may run *service*, and on which nothing that it requires has failed."""
+        """Count the online nodes that may run *service*, and on which none of its prerequisites has failed."""
         required = self._dependencies.prerequisites(members(self._cib, service))
         failed = {
             phase.before.host(node) for phase in phases for name, node in phase.failed if base_id(name) in required
@@ -217,10 +217,10 @@ class InvariantChecker:
         exclusive = any(location.discovery == "exclusive" for location in locations_of(cib, resource))
         return not exclusive and boolean(value(cib.properties, "symmetric-cluster")) is not False
 
-    def _check_undisturbed(self, index: int, phase: Phase) -> Iterator[Violation]:
+    def _check_undisturbed(self, index: int, phase: Phase) -> Iterator[InvariantViolation]:
         for action in Disruptions(self._cib, self._dependencies, phase).needless():
             subject = configured_id(self._cib, action.resource) or action.resource
-            yield Violation(
+            yield InvariantViolation(
                 UNDISTURBED,
                 subject=subject,
                 node=action.node,
@@ -228,13 +228,13 @@ class InvariantChecker:
                 phase=index,
             )
 
-    def _check_ordered(self, index: int, phase: Phase) -> Iterator[Violation]:
+    def _check_ordered(self, index: int, phase: Phase) -> Iterator[InvariantViolation]:
         starts = (start for transition in phase.transitions for start in premature_starts(self._cib, transition))
         for resource, node, primary in dict.fromkeys(starts):
             message = f"{resource} can start on {node} before {primary} is promoted there"
-            yield Violation(ORDERED, subject=resource, node=node, message=message, phase=index)
+            yield InvariantViolation(ORDERED, subject=resource, node=node, message=message, phase=index)
 
-    def _check_fencing(self, index: int, phase: Phase, phases: tuple[Phase, ...]) -> Iterator[Violation]:
+    def _check_fencing(self, index: int, phase: Phase, phases: tuple[Phase, ...]) -> Iterator[InvariantViolation]:
         expected = phase.lost | phase.evicted
         if phase.partition:
             # In a network partition, inquorate nodes may be fenced by the other side or by themselves.
@@ -242,13 +242,13 @@ class InvariantChecker:
                 *(part.lost for part in phases if part.partition and part.quorate)
             ) or frozenset(node for node in phase.fenced if node not in phase.lost)
         for node in sorted(phase.fenced - expected):
-            yield Violation(
+            yield InvariantViolation(
                 FENCING, subject=node, node=node, message=f"{node} is fenced, though it was not lost", phase=index
             )
         if phase.quorate and phase.lost:
             for node in sorted(phase.lost - phase.fenced):
                 reason = fencing_problem(self._cib) or "the scheduler does not schedule fencing"
-                yield Violation(
+                yield InvariantViolation(
                     FENCING, subject=node, node=node, message=f"{node} is lost and not fenced: {reason}", phase=index
                 )
         if phase.quorate and self._cib.fencing_enabled:
@@ -256,22 +256,22 @@ class InvariantChecker:
             for node in sorted(phase.lost & phase.fenced):
                 if not self._cib.has_fencing_method or node in self._cib.unfenceable_members:
                     reason = fencing_problem(self._cib) or "no device lists it as a target"
-                    yield Violation(
+                    yield InvariantViolation(
                         FENCING, subject=node, node=node, message=f"{node} cannot be fenced: {reason}", phase=index
                     )
 
-    def _check_unique(self, index: int, phase: Phase) -> Iterator[Violation]:
+    def _check_unique(self, index: int, phase: Phase) -> Iterator[InvariantViolation]:
         reported = set()
         for transition in phase.transitions:
             for subject, message in self._excess_instances(transition):
                 if subject not in reported:
                     reported.add(subject)
-                    yield Violation(UNIQUE, subject=subject, node="", message=message, phase=index)
+                    yield InvariantViolation(UNIQUE, subject=subject, node="", message=message, phase=index)
         unfenced = phase.lost - phase.fenced
         active = {item.resource: item.node for item in phase.before.active if item.node in unfenced}
         for transition in phase.transitions:
             for step in transition.steps:
-                starts = step.kind == StepKind.RESOURCE and step.task == "start"
+                starts = step.kind == ExecutedActionKind.RESOURCE and step.task == "start"
                 if (
                     starts
                     and step.resource in active
@@ -281,7 +281,9 @@ class InvariantChecker:
                     reported.add(step.resource)
                     location = active[step.resource]
                     message = f"{step.resource} starts on {step.node} while it may still be active on {location}"
-                    yield Violation(UNIQUE, subject=step.resource, node=step.node, message=message, phase=index)
+                    yield InvariantViolation(
+                        UNIQUE, subject=step.resource, node=step.node, message=message, phase=index
+                    )
 
     def _excess_instances(self, state: Simulation) -> Iterator[tuple[str, str]]:
         working = healthy(state)
@@ -299,7 +301,7 @@ class InvariantChecker:
                 if service.promoted_max and promoted > service.promoted_max:
                     yield name, f"{promoted} instances of {name} are promoted; {service.promoted_max} allowed"
 
-    def _check_recovery(self, index: int, phase: Phase) -> Iterator[Violation]:
+    def _check_recovery(self, index: int, phase: Phase) -> Iterator[InvariantViolation]:
         now = healthy(phase.final)
         counts = self.count_all(now)
         for name, service in self._cib.top_level.items():
@@ -314,7 +316,7 @@ class InvariantChecker:
                 location = f"; missing on {', '.join(missing)}" if anonymous_clone and missing else ""
                 node = missing[0] if anonymous_clone and missing else ""
                 message = f"{name} has {counts[name]} active after healing; expected {self.counts[name]}{location}"
-                yield Violation(RECOVERY, subject=name, node=node, message=message, phase=index)
+                yield InvariantViolation(RECOVERY, subject=name, node=node, message=message, phase=index)
 
     def _is_singleton(self, resource: str) -> bool:
         primitive = self._cib.by_id.get(resource)

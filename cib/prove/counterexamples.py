@@ -6,10 +6,10 @@ import itertools
 from collections.abc import Callable, Iterable
 
 from quorate.cib.prove.cases import Case
-from quorate.cib.prove.check import Violation
+from quorate.cib.prove.check import InvariantViolation
 from quorate.cib.prove.explain import Explainer
 from quorate.cib.prove.invariants import FENCING
-from quorate.cib.prove.proof import Counterexample, Result
+from quorate.cib.prove.proof import CaseResult, Counterexample
 
 MAX_EXPLAINED = 12
 """How many counterexamples get causes and scores, which need extra simulations."""
@@ -19,13 +19,13 @@ Key = tuple[str, str]
 
 
 def counterexamples(
-    results: Iterable[Result],
-    baseline_violations: Iterable[Violation],
-    run: Callable[[Case], Result],
+    results: Iterable[CaseResult],
+    baseline_violations: Iterable[InvariantViolation],
+    run: Callable[[Case], CaseResult],
     explainer: Explainer,
 ) -> tuple[Counterexample, ...]:
     """Return the *baseline_violations*, followed by one counterexample per invariant and service in *results*."""
-    first: dict[Key, tuple[Violation, Result]] = {}
+    first: dict[Key, tuple[InvariantViolation, CaseResult]] = {}
     occurrences: dict[Key, int] = {}
     for result in sorted(results, key=lambda item: len(item.case.events)):
         by_key = {_key(violation, explainer): violation for violation in reversed(result.violations)}
@@ -47,13 +47,13 @@ def counterexamples(
     return tuple(explained)
 
 
-def _key(violation: Violation, explainer: Explainer) -> Key:
+def _key(violation: InvariantViolation, explainer: Explainer) -> Key:
     return violation.invariant, "" if violation.invariant == FENCING else explainer.owner(violation.subject)
 
 
 def _shortest(
-    key: Key, violation: Violation, result: Result, run: Callable[[Case], Result], explainer: Explainer
-) -> tuple[Violation, Result]:
+    key: Key, violation: InvariantViolation, result: CaseResult, run: Callable[[Case], CaseResult], explainer: Explainer
+) -> tuple[InvariantViolation, CaseResult]:
     """Return the violation and result of the shortest subsequence of events that reproduces *key*."""
     events = result.case.events
     for length in range(1, len(events)):

@@ -30,7 +30,7 @@ class Dependencies:
         required: The dependent cannot run without the primary.
         apart: The two avoid each other. Contains both directions.
         ordered: A mandatory order restarts the dependent with the primary.
-        after_promotion: Those of *ordered* that wait for the primary's promotion.
+        after_promotion: The pairs in *ordered* whose dependent waits for the primary's promotion.
     """
 
     def __init__(self, cib: CibView) -> None:

@@ -1,4 +1,4 @@
-"""Separate needless disruptions of healthy instances from those that the configuration asks for."""
+"""Separate needless disruptions of healthy instances from the disruptions that the configuration asks for."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from quorate.cib.query.cluster import CibView, read_cib
 from quorate.cib.query.placement import preferences
 from quorate.cib.query.resources import PROMOTED_ROLES, ResourceKind
 from quorate.cib.query.values import INFINITY
-from quorate.cib.scheduler.result import ActiveInstance, PlannedAction
+from quorate.cib.scheduler.result import PlannedAction, SimulatedInstance
 from quorate.cib.scheduler.runner import parse
 
 _DISRUPTIVE_ACTIONS = ("stop", "restart", "recover", "move", "migrate", "demote", "re-promote")
@@ -22,7 +22,7 @@ class Disruptions:
     """The instances that the scheduler stops, restarts, moves or demotes after one simulated fault or its repair.
 
     A disruption is expected if the fault hit the instance itself, if it is an intended failback, or if a dependency
-    ties the instance to another one whose disruption is expected.
+    ties the instance to another instance whose disruption is expected.
     """
 
     def __init__(self, cib: CibView, dependencies: Dependencies, phase: Phase) -> None:
@@ -34,7 +34,7 @@ class Disruptions:
 
     def needless(self) -> list[PlannedAction]:
         """Return the first action on each instance whose disruption is not expected, in the scheduler's order."""
-        actions: dict[ActiveInstance, PlannedAction] = {}
+        actions: dict[SimulatedInstance, PlannedAction] = {}
         for item, action in self._actions():
             actions.setdefault(item, action)
         expected = {item for item in self._before if self._phase.affects(item)}
@@ -43,7 +43,7 @@ class Disruptions:
             expected |= new
         return [action for item, action in actions.items() if item not in expected and self._serves_clients(item)]
 
-    def _actions(self) -> Iterator[tuple[ActiveInstance, PlannedAction]]:
+    def _actions(self) -> Iterator[tuple[SimulatedInstance, PlannedAction]]:
         # An anonymous clone instance is "galera:0" in an action but "galera" in the status.
         by_name = {(item.instance, item.node): item for item in self._before}
         for transition in self._phase.transitions:
@@ -52,11 +52,11 @@ class Disruptions:
                 if item and action.kind in _DISRUPTIVE_ACTIONS and not action.blocked:
                     yield item, action
 
-    def _serves_clients(self, item: ActiveInstance) -> bool:
+    def _serves_clients(self, item: SimulatedInstance) -> bool:
         primitive = self._cib.by_id.get(item.resource)
         return primitive is None or not (primitive.is_fence_device or primitive.agent == "ocf:pacemaker:remote")
 
-    def _follows(self, item: ActiveInstance, expected: set[ActiveInstance]) -> bool:
+    def _follows(self, item: SimulatedInstance, expected: set[SimulatedInstance]) -> bool:
         """Return whether the disruption of *item* follows from one of the *expected* ones."""
         dependencies = self._dependencies
         name = self._before[item]
@@ -80,7 +80,7 @@ class Disruptions:
                 return True
         return False
 
-    def _primary_is_down(self, pair: tuple[str, str], disrupted: set[ActiveInstance]) -> bool:
+    def _primary_is_down(self, pair: tuple[str, str], disrupted: set[SimulatedInstance]) -> bool:
         _, primary = pair
         promoted = pair in self._dependencies.after_promotion
         return all(
@@ -89,7 +89,7 @@ class Disruptions:
             if name == primary and (item.role in PROMOTED_ROLES or not promoted)
         )
 
-    def _fails_back(self, item: ActiveInstance) -> bool:
+    def _fails_back(self, item: SimulatedInstance) -> bool:
         """Return whether healing moves *item* to a node that its constraints prefer, or that a dependent needs."""
         if not self._phase.healing:
             return False
@@ -115,7 +115,7 @@ class Disruptions:
         current = self._preference(name, self._host(item), promoted=promoted)
         return any(self._preference(name, node, promoted=promoted) > current for node in destinations)
 
-    def _is_displaced(self, item: ActiveInstance) -> bool:
+    def _is_displaced(self, item: SimulatedInstance) -> bool:
         """Return whether *item* moves away from a resource with which it has a negative colocation."""
         return bool(self._destinations(item)) and any(
             (self._before[item], name) in self._dependencies.apart and self._host(other, final=True) == self._host(item)
@@ -133,18 +133,18 @@ class Disruptions:
     def _final_cib(self) -> CibView:
         return read_cib(parse(self._phase.final.after), NOW)
 
-    def _destinations(self, item: ActiveInstance) -> set[str]:
-        """Return the hosts that gained an instance like *item*."""
+    def _destinations(self, item: SimulatedInstance) -> set[str]:
+        """Return the hosts that newly run an instance with the same id and role as *item*."""
         kind = item.instance, item.role
         return self._final_hosts(item) - {
             self._host(placed) for placed in self._before if (placed.instance, placed.role) == kind
         }
 
-    def _final_hosts(self, item: ActiveInstance) -> set[str]:
+    def _final_hosts(self, item: SimulatedInstance) -> set[str]:
         kind = item.instance, item.role
         return {self._host(placed, final=True) for placed in self._after if (placed.instance, placed.role) == kind}
 
-    def _host(self, item: ActiveInstance, *, final: bool = False) -> str:
+    def _host(self, item: SimulatedInstance, *, final: bool = False) -> str:
         """Return the node to which constraints on *item* refer. For a bundle, that is the container's host."""
         state = self._phase.final if final else self._phase.before
         return item.node if item.node in self._cib.remotes else state.host(item.node)

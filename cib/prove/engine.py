@@ -27,16 +27,16 @@ from quorate.cib.prove.proof import (
     NO_QUORUM,
     UNKNOWN,
     VALID,
+    CaseResult,
     PhaseSummary,
     Placement,
     Proof,
-    Result,
 )
-from quorate.cib.prove.simulator import NOW, FaultSimulator, Phase, Scheduler, State
+from quorate.cib.prove.simulator import NOW, FaultSimulator, Phase, Scheduler, SimulatedCluster
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.query.resources import PROMOTED_ROLES
 from quorate.cib.scheduler.agent_attributes import agent_attributes
-from quorate.cib.scheduler.result import ActiveInstance, PlannedAction
+from quorate.cib.scheduler.result import PlannedAction, SimulatedInstance
 from quorate.cib.scheduler.time_limit import UNLIMITED, TimeLimit, TimeLimitReached
 from quorate.lib.errors import Failed, Inconclusive, Problem
 
@@ -47,7 +47,7 @@ Progress = Callable[[int, int], None]
 
 
 @dataclass(frozen=True)
-class Options:
+class ProofOptions:
     """The scope and limits of a proof.
 
     Attributes:
@@ -73,13 +73,13 @@ class Options:
 
 
 DEFAULT_INVARIANTS = Invariants()
-DEFAULT_OPTIONS = Options()
+DEFAULT_OPTIONS = ProofOptions()
 
 
 def prove(
     root: etree._Element,
     invariants: Invariants,
-    options: Options = DEFAULT_OPTIONS,
+    options: ProofOptions = DEFAULT_OPTIONS,
     *,
     name: str = "the CIB",
     progress: Progress = lambda finished, total: None,
@@ -97,15 +97,17 @@ def prove(
     return Redactor([root]).redact(_Prover(root, invariants, options, name=name, progress=progress).prove())
 
 
-def predict_event(root: etree._Element, events: Sequence[Event], invariants: Invariants = DEFAULT_INVARIANTS) -> Result:
+def predict_event(
+    root: etree._Element, events: Sequence[Event], invariants: Invariants = DEFAULT_INVARIANTS
+) -> CaseResult:
     """Simulate one sequence of *events*, so that the predicted placement can be compared with a real cluster."""
-    prover = _Prover(root, invariants, Options(samples=0), name="the CIB", progress=lambda finished, total: None)
+    prover = _Prover(root, invariants, ProofOptions(samples=0), name="the CIB", progress=lambda finished, total: None)
     return prover.run(Case(tuple(events)), 1)
 
 
 class _Prover:
     def __init__(
-        self, root: etree._Element, invariants: Invariants, options: Options, name: str, progress: Progress
+        self, root: etree._Element, invariants: Invariants, options: ProofOptions, name: str, progress: Progress
     ) -> None:
         self._cib = read_cib(root, NOW)
         if not self._cib.members:
@@ -133,7 +135,7 @@ class _Prover:
         self._scheduler = Scheduler(options.limit, options.timeout, options.time_limit)
         self._simulator = FaultSimulator(self._cib, invariants, self._scheduler)
         self._checker = InvariantChecker(self._cib, invariants, self._baseline)
-        self._start = State(self._baseline, self._baseline.after)
+        self._start = SimulatedCluster(self._baseline, self._baseline.after)
 
     def prove(self) -> Proof:
         if not self._baseline.settled:
@@ -196,7 +198,7 @@ class _Prover:
         return selected, skipped
 
     def _selects_nodes(self) -> bool:
-        """Return whether ``only`` distinguishes between nodes, so that one node cannot stand for another."""
+        """Return whether ``only`` distinguishes between nodes, which rules out the reduction by symmetry."""
         only = self._options.only
         if not only.endswith("*"):
             return True
@@ -206,12 +208,12 @@ class _Prover:
     def _is_selected(self, case: Case) -> bool:
         return fnmatch.fnmatchcase(str(case), self._options.only)
 
-    def _run_all(self, selected: list[tuple[Case, int]]) -> list[Result]:
+    def _run_all(self, selected: list[tuple[Case, int]]) -> list[CaseResult]:
         samples = self._options.samples if self._options.only == "*" else 0
         total = len(selected) + samples
-        results: list[Result] = []
+        results: list[CaseResult] = []
         with ThreadPoolExecutor(self._options.jobs or os.cpu_count() or 1) as pool:
-            jobs: list[Future[Result | None]] = [pool.submit(self.run, case, weight) for case, weight in selected]
+            jobs: list[Future[CaseResult | None]] = [pool.submit(self.run, case, weight) for case, weight in selected]
             jobs += [pool.submit(self._sample, number) for number in range(samples)]
             try:
                 for number, job in enumerate(jobs, start=1):
@@ -225,7 +227,7 @@ class _Prover:
         # Random sequences may be duplicates.
         return list({result.case: result for result in results}.values())
 
-    def run(self, case: Case, weight: int) -> Result:
+    def run(self, case: Case, weight: int) -> CaseResult:
         """Inject the events of *case*, heal them and check the invariants."""
         phases: list[Phase] = []
         state = self._start
@@ -236,10 +238,10 @@ class _Prover:
                 phases += new_phases
             healed, _ = self._simulator.heal(state)
         except Failed as failure:
-            return Result(case, weight, UNKNOWN, str(failure))
+            return CaseResult(case, weight, UNKNOWN, str(failure))
         return self._result(case, weight, (*phases, healed))
 
-    def _sample(self, number: int) -> Result | None:
+    def _sample(self, number: int) -> CaseResult | None:
         rng = random.Random(f"{self._options.seed}-{number}")
         events: list[Event] = []
         state = self._start
@@ -252,25 +254,25 @@ class _Prover:
                 try:
                     _, state = self._simulator.inject(state, events[-1])
                 except Failed as failure:
-                    return Result(Case(tuple(events)), 1, UNKNOWN, str(failure))
+                    return CaseResult(Case(tuple(events)), 1, UNKNOWN, str(failure))
         if not events:
             return None
         return self.run(Case(tuple(events)), 1)
 
-    def _possible_events(self, state: State) -> list[list[Event]]:
+    def _possible_events(self, state: SimulatedCluster) -> list[list[Event]]:
         up = [node for node in self._cib.members if node in state.last.online and node not in state.lost]
         lost: list[Event] = [NodeLoss((node,)) for node in up] if len(up) > 1 else []
         failed: list[Event] = [event for event in cases.failures(self._cib, state.last) if event.node in up]
         return [events for events in (lost, failed) if events]
 
-    def _result(self, case: Case, weight: int, phases: tuple[Phase, ...]) -> Result:
+    def _result(self, case: Case, weight: int, phases: tuple[Phase, ...]) -> CaseResult:
         judged = tuple(takewhile(lambda phase: phase.settled or phase.may_retry_forever, phases))
         violations = tuple(self._checker.check(judged))
         if len(judged) < len(phases) and not violations:
             unsettled = phases[len(judged)]
             actions = "; ".join(str(action) for action in unsettled.final.actions[:3])
             reason = f"{unsettled.label}: the cluster does not settle: {actions}"
-            return Result(case, weight, UNKNOWN, reason)
+            return CaseResult(case, weight, UNKNOWN, reason)
         last = [phase for phase in phases[:-1] if phase.partition] or [phases[-2]]
         fenced = frozenset().union(*(phase.fenced for phase in phases[:-1]))
         remaining = frozenset().union(
@@ -284,7 +286,7 @@ class _Prover:
             verdict = VALID
         else:
             verdict = NO_QUORUM
-        return Result(
+        return CaseResult(
             case=case,
             weight=weight,
             verdict=verdict,
@@ -333,8 +335,11 @@ class _Prover:
         return tuple(assumptions)
 
 
-def _unknown_reasons(results: Iterable[Result]) -> Iterator[str]:
-    """Yield one line for each reason why cases could not be simulated. A limit can leave thousands of them."""
+def _unknown_reasons(results: Iterable[CaseResult]) -> Iterator[str]:
+    """Yield one line for each reason why cases could not be simulated.
+
+    A limit can leave thousands of cases unsimulated.
+    """
     by_reason: dict[str, list[Case]] = {}
     for result in results:
         if not result.phases:
@@ -343,7 +348,7 @@ def _unknown_reasons(results: Iterable[Result]) -> Iterator[str]:
         yield f"{first} and {len(others)} more: {reason}" if others else f"{first}: {reason}"
 
 
-def _placement(active: Iterable[ActiveInstance]) -> Placement:
+def _placement(active: Iterable[SimulatedInstance]) -> Placement:
     """Return the sorted nodes on which each primitive is active."""
     hosts: dict[str, set[str]] = {}
     for item in active:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from quorate.cib.prove.cases import Case, Event, FailedStart, Failure, NodeLoss, Split
-from quorate.cib.prove.check import Violation, fencing_problem
+from quorate.cib.prove.cases import Case, Event, FailedStart, MonitorFailure, NodeLoss, Split
+from quorate.cib.prove.check import InvariantViolation, fencing_problem
 from quorate.cib.prove.dependencies import members
 from quorate.cib.prove.invariants import (
     ACTIVE,
@@ -22,7 +22,7 @@ from quorate.cib.prove.invariants import (
 from quorate.cib.prove.links import describe_locations, links, shortest_path
 from quorate.cib.prove.ordering import promoted_colocations
 from quorate.cib.prove.proof import Counterexample
-from quorate.cib.prove.simulator import FaultSimulator, Phase, Scheduler, State
+from quorate.cib.prove.simulator import FaultSimulator, Phase, Scheduler, SimulatedCluster
 from quorate.cib.query.addresses import requires_fencing
 from quorate.cib.query.cluster import CibView
 from quorate.cib.query.nvpairs import value
@@ -41,7 +41,7 @@ class Explainer:
     """Explains the counterexamples of one proof by replaying them."""
 
     def __init__(
-        self, cib: CibView, invariants: Invariants, start: State, timeout: float, time_limit: TimeLimit
+        self, cib: CibView, invariants: Invariants, start: SimulatedCluster, timeout: float, time_limit: TimeLimit
     ) -> None:
         self._cib = cib
         self._invariants = invariants
@@ -63,7 +63,7 @@ class Explainer:
             scores = ()
         return replace(example, causes=causes, scores=scores)
 
-    def _causes(self, violation: Violation, case: Case, example: Counterexample) -> Iterator[str]:
+    def _causes(self, violation: InvariantViolation, case: Case, example: Counterexample) -> Iterator[str]:
         if violation.invariant == FENCING:
             yield from self._fencing_causes(violation, case, example)
             return
@@ -74,7 +74,7 @@ class Explainer:
             yield from self._traffic_causes(violation.subject)
             return
         if violation.invariant == PROGRESS:
-            return  # The message names the constraints.
+            return  # The violation's message already names the constraints.
         owner = self.owner(violation.subject)
         lost_one = isinstance(case.events[0], NodeLoss) and len(self._cib.members) == 2
         if violation.invariant == ACTIVE and lost_one and not self._invariants.half_keeps_quorum(2):
@@ -94,7 +94,7 @@ class Explainer:
         if violation.invariant == UNDISTURBED:
             yield from self._disruption_causes(violation, owner, example)
 
-    def _fencing_causes(self, violation: Violation, case: Case, example: Counterexample) -> Iterator[str]:
+    def _fencing_causes(self, violation: InvariantViolation, case: Case, example: Counterexample) -> Iterator[str]:
         if problem := fencing_problem(self._cib):
             yield f"{problem}: a lost node may still be running resources"
             return
@@ -104,7 +104,7 @@ class Explainer:
         if any(isinstance(event, Split) for event in case.events) and self._cib.no_quorum_policy == "ignore":
             yield "no-quorum-policy is ignore: the partition without quorum fences the others as well"
         for event in case.events:
-            if isinstance(event, Failure | FailedStart):
+            if isinstance(event, MonitorFailure | FailedStart):
                 primitive = self._cib.by_id.get(base_id(event.instance))
                 if primitive is None:
                     continue
@@ -119,7 +119,7 @@ class Explainer:
             if address in (edge.first, edge.then):
                 yield f"it may wait through the order {edge.id} from {edge.first} to {edge.then}"
 
-    def _ordering_causes(self, violation: Violation) -> Iterator[str]:
+    def _ordering_causes(self, violation: InvariantViolation) -> Iterator[str]:
         for edge in promoted_colocations(self._cib):
             if violation.subject in members(self._cib, edge.first):
                 yield (
@@ -138,7 +138,7 @@ class Explainer:
         else:
             yield "start-failure-is-fatal is false: a start is retried on the same node until migration-threshold"
 
-    def _disruption_causes(self, violation: Violation, owner: str, example: Counterexample) -> Iterator[str]:
+    def _disruption_causes(self, violation: InvariantViolation, owner: str, example: Counterexample) -> Iterator[str]:
         for action in example.actions:
             if action.resource == violation.subject and action.node == violation.node and action.reason:
                 yield f"the scheduler reports: {action.reason}"
@@ -157,7 +157,7 @@ class Explainer:
 
     def _affected_by(self, event: Event) -> set[str]:
         match event:
-            case Failure() | FailedStart():
+            case MonitorFailure() | FailedStart():
                 return {self.owner(base_id(event.instance))}
             case NodeLoss(nodes):
                 lost = nodes
@@ -169,7 +169,7 @@ class Explainer:
         """Return the id of the top-level resource that is or contains *name*."""
         return self._cib.top_level_id(name)
 
-    def _scores(self, violation: Violation, case: Case) -> Iterator[str]:
+    def _scores(self, violation: InvariantViolation, case: Case) -> Iterator[str]:
         if violation.invariant in (FENCING, ORDERED, PROGRESS, TRAFFIC):
             return
         state = self._start

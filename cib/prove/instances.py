@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 
 from quorate.cib.query.cluster import CibView
-from quorate.cib.scheduler.result import ActiveInstance, Simulation
+from quorate.cib.scheduler.result import SimulatedInstance, Simulation
 
 _RUNNING_ROLES = ("Started", "Promoted", "Unpromoted", "Master", "Slave")
 _BUNDLE_CONTAINER = re.compile(r"(?P<bundle>.+)-(?:docker|podman|rkt)-\d+")
@@ -18,7 +18,7 @@ def with_remote_nodes(state: Simulation, nodes: frozenset[str]) -> frozenset[str
     return nodes | {name for name in remotes if nodes & {state.host(name), *state.where(name)}}
 
 
-def healthy(state: Simulation, nodes: Iterable[str] | None = None) -> frozenset[ActiveInstance]:
+def healthy(state: Simulation, nodes: Iterable[str] | None = None) -> frozenset[SimulatedInstance]:
     """Return the instances that run without failure on online nodes.
 
     *nodes* restricts the result to these cluster nodes and the remote and guest nodes that they are connected to.

@@ -13,7 +13,7 @@ from quorate.cib.query.values import INFINITY, boolean, format_score
 
 
 @dataclass(frozen=True)
-class Link:
+class DependencyLink:
     """A failure of the service *cause* can propagate to the service *effect* through the constraint *id*."""
 
     id: str
@@ -22,7 +22,7 @@ class Link:
     message: str
 
 
-def links(cib: CibView) -> tuple[Link, ...]:
+def links(cib: CibView) -> tuple[DependencyLink, ...]:
     """Return a link for each mandatory order, and one in each direction for each colocation."""
     return (
         *(link for edge in direct_edges(cib.orders) for link in _order_links(cib, edge)),
@@ -30,9 +30,9 @@ def links(cib: CibView) -> tuple[Link, ...]:
     )
 
 
-def shortest_path(graph: tuple[Link, ...], causes: frozenset[str], effect: str) -> tuple[Link, ...]:
+def shortest_path(graph: tuple[DependencyLink, ...], causes: frozenset[str], effect: str) -> tuple[DependencyLink, ...]:
     """Return the shortest path in *graph* from any of *causes* to *effect*, or () if there is none."""
-    queue: deque[tuple[str, tuple[Link, ...]]] = deque((cause, ()) for cause in sorted(causes))
+    queue: deque[tuple[str, tuple[DependencyLink, ...]]] = deque((cause, ()) for cause in sorted(causes))
     seen = set(causes)
     while queue:
         service, path = queue.popleft()
@@ -58,7 +58,7 @@ def describe_locations(cib: CibView, service: str) -> Iterator[str]:
         yield f"location {location.id} {effect} ({format_score(score)}){origin}"
 
 
-def _order_links(cib: CibView, edge: Edge) -> Iterator[Link]:
+def _order_links(cib: CibView, edge: Edge) -> Iterator[DependencyLink]:
     if edge.score == 0:
         return
     identifier = edge.element.get("id", "")
@@ -69,10 +69,10 @@ def _order_links(cib: CibView, edge: Edge) -> Iterator[Link]:
         message += f" and stops before it{_interleave_note(cib, cause, effect)}"
     else:
         message += ", on start only (symmetrical=false)"
-    yield Link(identifier, cause, effect, message)
+    yield DependencyLink(identifier, cause, effect, message)
 
 
-def _colocation_links(cib: CibView, edge: Edge) -> Iterator[Link]:
+def _colocation_links(cib: CibView, edge: Edge) -> Iterator[DependencyLink]:
     identifier = edge.element.get("id", "")
     effect = cib.top_level_id(edge.first)
     cause = cib.top_level_id(edge.then)
@@ -83,8 +83,8 @@ def _colocation_links(cib: CibView, edge: Edge) -> Iterator[Link]:
     else:
         relation = "prefers to run with"
     message = f"colocation {identifier}: {effect} {relation} {cause} ({format_score(edge.score)})"
-    yield Link(identifier, cause, effect, message + _interleave_note(cib, cause, effect))
-    yield Link(identifier, effect, cause, message)
+    yield DependencyLink(identifier, cause, effect, message + _interleave_note(cib, cause, effect))
+    yield DependencyLink(identifier, effect, cause, message)
 
 
 def _interleave_note(cib: CibView, cause: str, effect: str) -> str:

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from quorate.cib.prove.cases import Case
-from quorate.cib.prove.check import Violation
+from quorate.cib.prove.check import InvariantViolation
 from quorate.cib.prove.invariants import Invariants
 from quorate.cib.scheduler.result import PlannedAction
 
@@ -31,7 +31,7 @@ class PhaseSummary:
 
 
 @dataclass(frozen=True)
-class Result:
+class CaseResult:
     """The outcome of one case.
 
     Attributes:
@@ -48,7 +48,7 @@ class Result:
     weight: int
     verdict: str
     reason: str = ""
-    violations: tuple[Violation, ...] = ()
+    violations: tuple[InvariantViolation, ...] = ()
     phases: tuple[PhaseSummary, ...] = ()
     active: Placement = field(default_factory=dict)
     promoted: Placement = field(default_factory=dict)
@@ -75,7 +75,7 @@ class Counterexample:
         scores: The service's allocation scores, formatted for display.
     """
 
-    violation: Violation
+    violation: InvariantViolation
     case: Case | None
     cases: int
     healing: bool = False
@@ -110,7 +110,7 @@ class Proof:
     classes: tuple[tuple[str, ...], ...]
     services: Mapping[str, int]
     baseline: Placement
-    results: tuple[Result, ...]
+    results: tuple[CaseResult, ...]
     counterexamples: tuple[Counterexample, ...]
     assumptions: tuple[str, ...]
     not_checked: tuple[str, ...]

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from quorate.cib.prove.cases import Event, FailedStart, Failure, NodeLoss, Split
-from quorate.cib.prove.check import Violation
+from quorate.cib.prove.cases import Event, FailedStart, MonitorFailure, NodeLoss, Split
+from quorate.cib.prove.check import InvariantViolation
 from quorate.cib.prove.invariants import NAMES
-from quorate.cib.prove.proof import INVALID, UNKNOWN, Counterexample, Proof, Result
+from quorate.cib.prove.proof import INVALID, UNKNOWN, CaseResult, Counterexample, Proof
 
 
 def document(proof: Proof) -> dict[str, object]:
@@ -38,7 +38,7 @@ def document(proof: Proof) -> dict[str, object]:
     }
 
 
-def _case(result: Result) -> dict[str, object]:
+def _case(result: CaseResult) -> dict[str, object]:
     """Return the predicted state and the verdict of one case."""
     return {
         "case": str(result.case),
@@ -82,8 +82,8 @@ def _event(event: Event) -> dict[str, object]:
     match event:
         case NodeLoss(nodes):
             return {"event": "loss", "nodes": list(nodes)}
-        case Failure() | FailedStart():
-            kind = "failure" if isinstance(event, Failure) else "failed start"
+        case MonitorFailure() | FailedStart():
+            kind = "failure" if isinstance(event, MonitorFailure) else "failed start"
             return {"event": kind, "instance": event.instance, "node": event.node, "rc": event.rc}
         case Split():
             return {
@@ -94,7 +94,7 @@ def _event(event: Event) -> dict[str, object]:
             }
 
 
-def _violation(violation: Violation) -> dict[str, object]:
+def _violation(violation: InvariantViolation) -> dict[str, object]:
     return {
         "invariant": violation.invariant,
         "subject": violation.subject,

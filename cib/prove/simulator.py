@@ -11,7 +11,7 @@ from functools import cached_property
 
 from lxml import etree
 
-from quorate.cib.prove.cases import ERROR, Event, FailedStart, Failure, NodeLoss, Split
+from quorate.cib.prove.cases import ERROR, Event, FailedStart, MonitorFailure, NodeLoss, Split
 from quorate.cib.prove.dependencies import members
 from quorate.cib.prove.instances import with_remote_nodes
 from quorate.cib.prove.invariants import Invariants
@@ -22,7 +22,7 @@ from quorate.cib.query.placement import resource_edges
 from quorate.cib.query.resources import base_id
 from quorate.cib.scheduler.abort import undo
 from quorate.cib.scheduler.graph import TransitionGraph
-from quorate.cib.scheduler.result import ActiveInstance, Simulation
+from quorate.cib.scheduler.result import SimulatedInstance, Simulation
 from quorate.cib.scheduler.runner import (
     DEFAULT_TIME,
     MAX_TRANSITIONS,
@@ -69,7 +69,7 @@ class Phase:
         partition: The nodes on this side of a network partition; empty for other events.
         evicted: The node that the failed operation's ``on-fail`` has had fenced or put in standby.
         may_retry_forever: The start keeps failing on the same node, so the cluster is not required to settle.
-        resumed: Without quorum, the transitions that follow if the first one is interrupted between two stops.
+        resumed: Without quorum, the transitions that follow if the first transition is interrupted between two stops.
     """
 
     label: str
@@ -103,14 +103,15 @@ class Phase:
     def waiting_for_fencing(self) -> frozenset[tuple[str, str]]:
         """The (resource id, ``start`` or ``stop``) pairs that never begin if the lost nodes cannot be fenced.
 
-        crm_simulate cannot fail a fencing action. The controller would run all of the graph that does not follow it.
+        crm_simulate cannot fail a fencing action. The controller would run every action of the graph that does not wait
+        for the fencing.
         """
         first = self.transitions[0]
         if not (self.quorate and self.lost & first.fenced):
             return frozenset()
         return frozenset(TransitionGraph(first.graph).waiting_for_fencing())
 
-    def affects(self, item: ActiveInstance) -> bool:
+    def affects(self, item: SimulatedInstance) -> bool:
         """Return whether the event itself hit *item*, an instance of the state before it."""
         if (item.instance, item.node) in self.failed:
             return True
@@ -118,7 +119,7 @@ class Phase:
 
 
 @dataclass(frozen=True)
-class State:
+class SimulatedCluster:
     """The simulated cluster after a sequence of events.
 
     Attributes:
@@ -189,7 +190,7 @@ class FaultSimulator:
         self._invariants = invariants
         self._scheduler = scheduler
 
-    def inject(self, state: State, event: Event) -> tuple[tuple[Phase, ...], State]:
+    def inject(self, state: SimulatedCluster, event: Event) -> tuple[tuple[Phase, ...], SimulatedCluster]:
         """Return the phases of *event* and the resulting state. A split has two phases, that of ``side`` first."""
         match event:
             case NodeLoss((node,)) if node in self._cib.remotes:
@@ -198,10 +199,10 @@ class FaultSimulator:
                 return self._lose_nodes(state, frozenset(nodes), str(event))
             case Split():
                 return self._split(state, event)
-            case Failure() | FailedStart():
+            case MonitorFailure() | FailedStart():
                 return self._fail(state, event)
 
-    def heal(self, state: State) -> tuple[Phase, State]:
+    def heal(self, state: SimulatedCluster) -> tuple[Phase, SimulatedCluster]:
         """Heal all faults: lost nodes reboot and rejoin, and failures are cleaned up."""
         root = parse(state.after)
         for node in with_remote_nodes(state.last, state.lost):
@@ -214,9 +215,11 @@ class FaultSimulator:
         events = [*(node_up(node) for node in sorted(returning)), quorum(quorate=True)]
         transitions = self._scheduler.settle(_text(root), events)
         phase = Phase("recovery", state.last, transitions, healing=True)
-        return phase, State(phase.final, phase.final.after)
+        return phase, SimulatedCluster(phase.final, phase.final.after)
 
-    def _lose_nodes(self, state: State, nodes: frozenset[str], label: str) -> tuple[tuple[Phase, ...], State]:
+    def _lose_nodes(
+        self, state: SimulatedCluster, nodes: frozenset[str], label: str
+    ) -> tuple[tuple[Phase, ...], SimulatedCluster]:
         lost = state.lost | nodes
         present = len([node for node in self._cib.members if node not in lost])
         total = len(self._cib.members)
@@ -225,9 +228,11 @@ class FaultSimulator:
             state.after, [*(node_fail(node) for node in sorted(nodes)), quorum(quorate)]
         )
         phase = self._with_interruptions(state, Phase(label, state.last, transitions, lost=nodes, quorate=quorate))
-        return (phase,), State(phase.final, phase.final.after, lost, state.failed)
+        return (phase,), SimulatedCluster(phase.final, phase.final.after, lost, state.failed)
 
-    def _lose_remote(self, state: State, node: str, label: str) -> tuple[tuple[Phase, ...], State]:
+    def _lose_remote(
+        self, state: SimulatedCluster, node: str, label: str
+    ) -> tuple[tuple[Phase, ...], SimulatedCluster]:
         """Fail the connection to the remote *node*, and ban it everywhere because no attempt to reconnect succeeds."""
         root = parse(state.after)
         for constraints in root.iterfind("configuration/constraints"):
@@ -239,9 +244,13 @@ class FaultSimulator:
         events = [op_failed(node, "monitor", host, ERROR, interval=interval) for _, host in failed]
         transitions = self._scheduler.settle(_text(root), events)
         phase = Phase(label, state.last, transitions, lost=frozenset({node}), failed=failed)
-        return (phase,), State(phase.final, phase.final.after, state.lost | phase.lost, state.failed | failed)
+        return (phase,), SimulatedCluster(
+            phase.final, phase.final.after, state.lost | phase.lost, state.failed | failed
+        )
 
-    def _fail(self, state: State, event: Failure | FailedStart) -> tuple[tuple[Phase, ...], State]:
+    def _fail(
+        self, state: SimulatedCluster, event: MonitorFailure | FailedStart
+    ) -> tuple[tuple[Phase, ...], SimulatedCluster]:
         if not any((item.instance, item.node) == (event.instance, event.node) for item in state.last.active):
             raise Failed(f"{event.instance} is not active on {event.node}")
         if isinstance(event, FailedStart):
@@ -262,9 +271,11 @@ class FaultSimulator:
             ),
         )
         # A node that was fenced because of the failure rejoins when the faults are healed.
-        return (phase,), State(phase.final, phase.final.after, state.lost | phase.fenced, state.failed | failed)
+        return (phase,), SimulatedCluster(
+            phase.final, phase.final.after, state.lost | phase.fenced, state.failed | failed
+        )
 
-    def _evicts(self, event: Failure | FailedStart) -> bool:
+    def _evicts(self, event: MonitorFailure | FailedStart) -> bool:
         """Return whether the operator has asked for the node to be fenced or put in standby after *event*."""
         operations = self._cib.by_id[base_id(event.instance)].operations
         policies = [
@@ -277,7 +288,7 @@ class FaultSimulator:
             policies += starts or [value(self._cib.op_defaults, "on-fail") or ""]
         return "fence" in policies or "standby" in policies
 
-    def _fail_to_start(self, state: State, event: Failure | FailedStart) -> tuple[Simulation, ...]:
+    def _fail_to_start(self, state: SimulatedCluster, event: MonitorFailure | FailedStart) -> tuple[Simulation, ...]:
         """Fail the start until migration-threshold is reached, raising the fail count to skip intermediate retries."""
         events = [op_failed(event.instance, "monitor", event.node, interval=event.interval)]
         persistent = [op_will_fail(event.instance, "start", event.node, event.rc)]
@@ -292,7 +303,7 @@ class FaultSimulator:
                     pair.set("value", str(max(int(pair.get("value", "0")), int(threshold) - 1)))
         return (*first, *self._scheduler.settle(_text(root), (), persistent))
 
-    def _split(self, state: State, event: Split) -> tuple[tuple[Phase, ...], State]:
+    def _split(self, state: SimulatedCluster, event: Split) -> tuple[tuple[Phase, ...], SimulatedCluster]:
         side = frozenset(event.side)
         other = frozenset(event.other)
         (side_phase,), side_state = self._simulate_partition(state, other, event, event.quorate)
@@ -302,7 +313,7 @@ class FaultSimulator:
         other_root = parse(other_state.after)
         for node in sorted(with_remote_nodes(state.last, other - side_phase.fenced)):
             _replace_state(root, other_root, node)
-        return (side_phase, other_phase), State(
+        return (side_phase, other_phase), SimulatedCluster(
             last=side_state.last,
             after=_text(root),
             lost=fenced,
@@ -311,20 +322,23 @@ class FaultSimulator:
         )
 
     def _simulate_partition(
-        self, state: State, others: frozenset[str], event: Split, quorate: bool
-    ) -> tuple[tuple[Phase], State]:
+        self, state: SimulatedCluster, others: frozenset[str], event: Split, quorate: bool
+    ) -> tuple[tuple[Phase], SimulatedCluster]:
         events = [*(node_fail(node) for node in sorted(others)), quorum(quorate)]
         transitions = self._scheduler.settle(state.after, events)
         partition = event.side if others == frozenset(event.other) else event.other
         label = f"{event}: {' '.join(partition)}"
         phase = Phase(label, state.last, transitions, lost=others, quorate=quorate, partition=frozenset(partition))
-        return (self._with_interruptions(state, phase),), State(phase.final, phase.final.after, others, state.failed)
+        return (self._with_interruptions(state, phase),), SimulatedCluster(
+            phase.final, phase.final.after, others, state.failed
+        )
 
-    def _with_interruptions(self, state: State, phase: Phase) -> Phase:
+    def _with_interruptions(self, state: SimulatedCluster, phase: Phase) -> Phase:
         """Return *phase* with ``resumed``. Any monitor result or node attribute can interrupt a transition.
 
-        The next one can stall although the first would not, because a clone is then active only on unclean nodes.
-        That needs a mandatory order, so only the stops of the resources in such orders are tried.
+        The next transition can stall although the first transition would not, because a clone is then active only on
+        unclean nodes. Such a stall needs a mandatory order, so only the stops of the resources in mandatory orders are
+        tried.
         """
         if phase.quorate or phase.final.stalls:
             return phase
@@ -335,7 +349,7 @@ class FaultSimulator:
         times = TransitionGraph(first.graph).finish_times()
         stops = {action: time for action, time in times.items() if action.operation in ("stop", "demote")}
         resumed: list[Simulation] = []
-        # After the last of these stops, no mandatory order is left to wait for.
+        # No mandatory order remains after the last of these stops, so a later interruption cannot cause a stall.
         for moment in sorted({time for action, time in stops.items() if action.resource in ordered})[:-1]:
             interrupted = undo(first, parse(state.after), {action for action, time in stops.items() if time > moment})
             resumed.append(self._scheduler.settle(interrupted.after)[-1])

@@ -102,7 +102,8 @@ def splits(
         elif half:
             split[chosen] = Split(chosen, others, quorate=True), weight
         elif (complement := _representative(node_classes, others)) not in split:
-            # The complement is the same partition. If it has the same representative, the weight counts it twice.
+            # The other half describes the same partition. If both halves have the same representative, the weight
+            # counts the partition twice.
             split[chosen] = Split(chosen, others, quorate=False), weight if complement != chosen else weight // 2
     return list(split.values()), total_splits
 
@@ -154,7 +155,8 @@ def _references(root: etree._Element, nodes: Sequence[str]) -> tuple[set[str], l
             mentioned = {name for text in (*values, element.text or "") for name in pattern.findall(text)}
             parent = element.getparent()
             if element.tag == "nvpair" and parent is not None and parent.tag == "instance_attributes":
-                # The scheduler does not interpret parameters, so nodes listed in the same ones stay interchangeable.
+                # The scheduler does not interpret parameters, so nodes listed in the same parameters stay
+                # interchangeable.
                 lists.append(frozenset(mentioned))
             else:
                 named |= mentioned

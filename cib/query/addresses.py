@@ -11,7 +11,7 @@ def front_end_addresses(cib: CibView) -> list[Primitive]:
     """Return the ungrouped IPaddr2 resources that are colocated with a clone, and have no tie to a single instance.
 
     An address that runs with a promoted instance or an uncloned service selects the one node that may write.
-    There are none where both sides of a partition run resources: with two nodes, or if quorum is ignored.
+    The result is empty if both sides of a partition run resources: with two nodes, or if quorum is ignored.
     """
     addresses = {
         primitive.id: primitive

@@ -11,12 +11,12 @@ from lxml import etree
 
 from quorate.cib.formats.duration import milliseconds
 from quorate.cib.query import constraints, fencing
-from quorate.cib.query.constraints import Edge, Location
+from quorate.cib.query.constraints import Edge, LocationConstraint
 from quorate.cib.query.fencing import Device, Level
 from quorate.cib.query.nvpairs import Pair, Pairs, Resolver, value
 from quorate.cib.query.properties import with_common_names
 from quorate.cib.query.resources import (
-    Container,
+    ParentResource,
     Primitive,
     ResourceKind,
     ResourceReader,
@@ -27,7 +27,7 @@ from quorate.cib.query.values import boolean, number
 
 
 @dataclass(frozen=True)
-class Node:
+class CibNode:
     """An entry of the nodes section, with its permanent attributes."""
 
     name: str
@@ -48,10 +48,10 @@ class CibView:
     properties: Pairs
     rsc_defaults: Pairs
     op_defaults: Pairs
-    nodes: tuple[Node, ...]
+    nodes: tuple[CibNode, ...]
     primitives: tuple[Primitive, ...]
-    containers: tuple[Container, ...]
-    locations: tuple[Location, ...]
+    containers: tuple[ParentResource, ...]
+    locations: tuple[LocationConstraint, ...]
     orders: tuple[Edge, ...]
     colocations: tuple[Edge, ...]
     levels: tuple[Level, ...]
@@ -90,7 +90,7 @@ class CibView:
         return tuple(dict.fromkeys([node.name for node in self.nodes] + list(self.remotes)))
 
     @cached_property
-    def node_by_name(self) -> Mapping[str, Node]:
+    def node_by_name(self) -> Mapping[str, CibNode]:
         """The entries of the nodes section by name."""
         return {node.name: node for node in self.nodes}
 
@@ -119,15 +119,15 @@ class CibView:
         return primitives
 
     @cached_property
-    def container_by_id(self) -> Mapping[str, Container]:
+    def container_by_id(self) -> Mapping[str, ParentResource]:
         """Groups, clones and bundles by id."""
-        containers: dict[str, Container] = {}
+        containers: dict[str, ParentResource] = {}
         for container in self.containers:
             containers.setdefault(container.id, container)
         return containers
 
     @cached_property
-    def resources(self) -> Mapping[str, Primitive | Container]:
+    def resources(self) -> Mapping[str, Primitive | ParentResource]:
         """All resources by id."""
         return {**self.container_by_id, **self.by_id}
 
@@ -241,7 +241,10 @@ class CibView:
 
     @cached_property
     def location_indexes(self) -> Mapping[str | None, Sequence[int]]:
-        """The positions in *locations* of the constraints that name an id. Those with a pattern are under None."""
+        """The positions of the constraints in *locations*, by resource id.
+
+        Constraints with a pattern have the key None.
+        """
         indexes: dict[str | None, list[int]] = {}
         for index, location in enumerate(self.locations):
             for name in location.resources:
@@ -250,7 +253,7 @@ class CibView:
                 indexes.setdefault(None, []).append(index)
         return indexes
 
-    def clone_of(self, resource: str) -> Container | None:
+    def clone_of(self, resource: str) -> ParentResource | None:
         """Return the clone or bundle that is or contains *resource*."""
         containers = (self.container_by_id.get(name) for name in self.lineage(resource))
         return next(
@@ -276,7 +279,7 @@ class CibView:
                     yield self.by_id[name]
 
 
-def replicas(bundle: Container) -> int:
+def replicas(bundle: ParentResource) -> int:
     """Return the number of replicas of *bundle*. If it contains a primitive, each replica is also a node."""
     given = number(container_option(bundle.element, "replicas"))
     promoted = number(container_option(bundle.element, "promoted-max", "masters"))
@@ -314,9 +317,9 @@ def read_cib(root: etree._Element, now: datetime | None = None) -> CibView:
     )
 
 
-def _nodes(configuration: etree._Element, resolver: Resolver) -> Iterator[Node]:
+def _nodes(configuration: etree._Element, resolver: Resolver) -> Iterator[CibNode]:
     for element in configuration.iterfind("nodes/node"):
-        yield Node(
+        yield CibNode(
             name=element.get("uname", ""),
             id=element.get("id", ""),
             element=element,

@@ -42,7 +42,7 @@ class Edge:
 
 
 @dataclass(frozen=True)
-class Location:
+class LocationConstraint:
     """A location constraint. *node* and *score* are None if it uses *rules*."""
 
     element: etree._Element
@@ -60,12 +60,12 @@ class Location:
         return self.element.get("resource-discovery", "always")
 
 
-def locations(configuration: etree._Element) -> Iterator[Location]:
+def locations(configuration: etree._Element) -> Iterator[LocationConstraint]:
     """Yield the location constraints."""
     for element in configuration.iterfind("constraints/rsc_location"):
         rsc = element.get("rsc")
         named = (rsc,) if rsc is not None else tuple(_members(element))
-        yield Location(
+        yield LocationConstraint(
             element=element,
             id=element.get("id", ""),
             resources=named,

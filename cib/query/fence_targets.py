@@ -51,7 +51,7 @@ def bmc_address(agent: str, parameters: Mapping[str, str]) -> str:
 
 
 def _targets(agent: str, parameters: Mapping[str, str], mapped: str) -> Iterator[tuple[Hashable, str]]:
-    """Yield an identity and a description for each thing that the device switches off for one node."""
+    """Yield an identity and a description for each BMC or plug that the device switches off to fence one node."""
     plug = parameters.get("plug") or parameters.get("port") or mapped
     if _BMC_AGENT.fullmatch(agent):
         if address := bmc_address(agent, parameters) or plug:
@@ -72,7 +72,7 @@ def _targets(agent: str, parameters: Mapping[str, str], mapped: str) -> Iterator
 
 
 def canonical_host(address: str) -> str:
-    """Return one spelling for all those of an IP address or host name."""
+    """Return the canonical spelling of an IP address or a host name."""
     try:
         return str(ipaddress.ip_address(address.strip("[] ")))
     except ValueError:

@@ -15,7 +15,7 @@ _SEPARATOR = re.compile(r"[\s;:=]")
 
 
 def write(plugs: Mapping[str, str]) -> str:
-    """Return the map for *plugs*, which are by the name of their node."""
+    """Return the value of ``pcmk_host_map``. *plugs* maps each node's name to its plug."""
     escaped = {node: _SEPARATOR.sub(r"\\\g<0>", plug) for node, plug in plugs.items()}
     return ";".join(f"{node}:{plug}" for node, plug in escaped.items())
 
@@ -27,5 +27,5 @@ def read(text: str) -> dict[str, str]:
 
 
 def malformed_entries(text: str) -> list[str]:
-    """Return the entries that Pacemaker skips or misreads. It takes ``n1:1:5`` for plug 5 of a node called 1."""
+    """Return the entries that Pacemaker skips or misreads. Pacemaker reads ``n1:1:5`` as plug 5 of a node called 1."""
     return [entry for entry in _ENTRY.findall(text) if not _NAME_AND_PLUG.fullmatch(entry)]

@@ -99,7 +99,7 @@ class Resolver:
                     yield Pair(name, value, child, owner, conditional=rule is not None and self._now is None)
 
     def effective(self, sets: Iterable[etree._Element], *inherited: Pairs) -> Pairs:
-        """Return the winning nvpair for each name, from *sets* or else from the first of *inherited* that has it.
+        """Return the effective nvpair for each name, from *sets* or else from the first of *inherited* with that name.
 
         A conditional value is returned only if the name has no unconditional one.
         """

@@ -12,7 +12,7 @@ from quorate.cib.query.cluster import CibView
 from quorate.cib.query.constraints import (
     CLI_PREFIXES,
     Edge,
-    Location,
+    LocationConstraint,
     direct_edges,
     kind_of,
     needs_any_instance,
@@ -42,7 +42,7 @@ class Colocation:
     score: int
 
 
-def locations_of(cib: CibView, resource: str) -> Iterator[Location]:
+def locations_of(cib: CibView, resource: str) -> Iterator[LocationConstraint]:
     """Yield the location constraints that apply to *resource*."""
     names = cib.constraint_names(resource)
     candidates = {index for name in (*names, None) for index in cib.location_indexes.get(name, ())}
@@ -62,7 +62,7 @@ def preferences(
 
 
 def _scores(
-    cib: CibView, locations: Iterable[Location], node: str, now: datetime, *, promoted: bool
+    cib: CibView, locations: Iterable[LocationConstraint], node: str, now: datetime, *, promoted: bool
 ) -> Iterator[Preference]:
     attributes = _testable_attributes(cib, node)
     for location in locations:
@@ -108,7 +108,7 @@ def permitted_nodes(cib: CibView, resource: str) -> list[str]:
     return list(filter(permits, cib.hosts))
 
 
-def rule_attributes(cib: CibView, location: Location) -> set[str]:
+def rule_attributes(cib: CibView, location: LocationConstraint) -> set[str]:
     """Return the names of the node attributes that the rules of *location* read."""
     return {
         name
@@ -139,7 +139,8 @@ def resource_edges(cib: CibView, edges: Iterable[Edge]) -> Iterator[Edge]:
 def start_orders(cib: CibView) -> Iterator[Edge]:
     """Yield the orders that wait for a start or promotion.
 
-    A symmetrical order of stops is given as its inverse, with the score 0: it delays the start but cannot prevent it.
+    A symmetrical order of stops is given as its inverse, with the score 0: such an order delays the start but cannot
+        prevent the start.
     """
     inverse = {"stop": "start", "demote": "promote"}
     for edge in resource_edges(cib, (order for order in cib.orders if kind_of(order.element) != "Serialize")):
@@ -157,7 +158,7 @@ def start_orders(cib: CibView) -> Iterator[Edge]:
 
 
 def is_paired(cib: CibView, order: Edge) -> bool:
-    """Return whether *order* makes an interleaved clone wait for the instance on its own node, not for any or all."""
+    """Return whether *order* makes an instance of an interleaved clone wait only for the instance on its own node."""
     any_node = needs_any_instance(order.element) or cib.meta(order.first, "clone-min")
     return cib.clone_of(order.first) is not None and not any_node
 

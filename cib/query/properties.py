@@ -24,7 +24,7 @@ def accepts_new_names(properties: Pairs) -> bool:
 
 
 def with_common_names(properties: Pairs) -> Pairs:
-    """Return *properties* with each renamed one also under its earlier name. If both are set, the new name wins."""
+    """Return *properties*, with each renamed property also under its old name. If both are set, the new name wins."""
     if not accepts_new_names(properties):
         return properties
     return {**properties, **{old: properties[new] for new, old in RENAMED_PROPERTIES.items() if new in properties}}

@@ -32,7 +32,7 @@ def base_id(instance: str) -> str:
 
 
 class ResourceKind(StrEnum):
-    """The kinds of resource. Only a :class:`TopLevelResource` tells PROMOTABLE from CLONE."""
+    """The kinds of resource. Only a :class:`TopLevelResource` distinguishes PROMOTABLE from CLONE."""
 
     PRIMITIVE = "primitive"
     GROUP = "group"
@@ -42,7 +42,7 @@ class ResourceKind(StrEnum):
 
 
 @dataclass(frozen=True)
-class Operation:
+class CibOperation:
     """An operation of a primitive. Durations are in milliseconds, or None if invalid.
 
     Attributes:
@@ -84,7 +84,7 @@ class Operation:
 
 
 @dataclass(frozen=True)
-class Container:
+class ParentResource:
     """A group, clone (including the legacy ``master``) or bundle. *members* are the ids of all its descendants."""
 
     id: str
@@ -150,7 +150,7 @@ class Primitive:
     meta: Pairs
     own_meta: Pairs
     utilization: Pairs
-    operations: tuple[Operation, ...]
+    operations: tuple[CibOperation, ...]
     containers: tuple[str, ...]
 
     @property
@@ -178,7 +178,7 @@ class Primitive:
         """The id of the primitive's group, if any."""
         return next((group.get("id") for group in self.element.iterancestors("group")), None)
 
-    def operations_named(self, name: str) -> Iterator[Operation]:
+    def operations_named(self, name: str) -> Iterator[CibOperation]:
         """Yield the operations for the action *name*."""
         return (operation for operation in self.operations if operation.name == name)
 
@@ -212,7 +212,7 @@ class TopLevelResource:
     promoted_max: int = 0
 
     @classmethod
-    def of(cls, resource: Primitive | Container, primitives: list[Primitive]) -> TopLevelResource:
+    def of(cls, resource: Primitive | ParentResource, primitives: list[Primitive]) -> TopLevelResource:
         """Summarise *resource*, which consists of *primitives*."""
         ids = tuple(primitive.id for primitive in primitives)
         has_device = any(primitive.is_fence_device for primitive in primitives)
@@ -263,7 +263,7 @@ class ResourceReader:
         self._rsc_defaults = rsc_defaults
         self._op_defaults = op_defaults
         self.primitives: list[Primitive] = []
-        self.containers: list[Container] = []
+        self.containers: list[ParentResource] = []
         for element in configuration.iterfind("resources/*"):
             self._read(element, (), ())
 
@@ -289,7 +289,7 @@ class ResourceReader:
         parent = parents[0] if parents else None
         self.containers.insert(
             position,
-            Container(
+            ParentResource(
                 id=identifier,
                 kind=kind,
                 element=element,
@@ -330,8 +330,11 @@ class ResourceReader:
             containers=parents,
         )
 
-    def _operations(self, element: etree._Element, template: etree._Element | None = None) -> Iterator[Operation]:
-        """Yield the primitive's operations, then those of the template that it does not override by name and role."""
+    def _operations(self, element: etree._Element, template: etree._Element | None = None) -> Iterator[CibOperation]:
+        """Yield the primitive's operations, then the template's operations that the primitive does not override.
+
+        An operation overrides another that has the same name and role.
+        """
         overridden = set()
         for op in self._elements(element):
             operation = self._operation(op, inherited=False)
@@ -350,7 +353,7 @@ class ResourceReader:
                 if operation.get("id-ref") is None:
                     yield operation
 
-    def _operation(self, element: etree._Element, inherited: bool) -> Operation:
+    def _operation(self, element: etree._Element, inherited: bool) -> CibOperation:
         meta = self._resolver.effective(element.iterfind("meta_attributes"))
         parameters = self._resolver.effective(element.iterfind("instance_attributes"))
 
@@ -359,7 +362,7 @@ class ResourceReader:
             return given if given is not None else value(meta, name) or value(self._op_defaults, name)
 
         timeout = setting("timeout")
-        return Operation(
+        return CibOperation(
             element=element,
             name=element.get("name", ""),
             interval=milliseconds(element.get("interval") or value(meta, "interval") or "0"),
@@ -373,6 +376,6 @@ class ResourceReader:
         )
 
 
-def _merge_key(operation: Operation) -> tuple[str, str]:
+def _merge_key(operation: CibOperation) -> tuple[str, str]:
     role = operation.role.lower()
     return operation.name, "" if role in ("started", "slave", "unpromoted") else role

@@ -14,14 +14,14 @@ from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.query.cluster import CibView
 from quorate.cib.query.resources import base_id
 from quorate.cib.scheduler.agent_attributes import score_changes
-from quorate.cib.scheduler.graph import Action, TransitionGraph
+from quorate.cib.scheduler.graph import GraphAction, TransitionGraph
 from quorate.cib.scheduler.result import Simulation
 from quorate.cib.scheduler.synthetic_status import node_states, remove_element
 
 _ROLE_CHANGES = ("start", "stop", "promote", "demote")
 
 
-def skipped_actions(cib: CibView, run: Simulation) -> set[Action]:
+def skipped_actions(cib: CibView, run: Simulation) -> set[GraphAction]:
     """Return the role changes of *run* that have not begun when the first promotion score changes.
 
     The result is empty for transitions whose history cannot be partly undone: those with guest fencing, live migration
@@ -38,12 +38,12 @@ def skipped_actions(cib: CibView, run: Simulation) -> set[Action]:
     return set() if any(action.resource in unique for action in skipped) else skipped
 
 
-def undo(run: Simulation, before: etree._Element, skipped: set[Action]) -> Simulation:
+def undo(run: Simulation, before: etree._Element, skipped: set[GraphAction]) -> Simulation:
     """Return *run* without the *skipped* actions. *before* is its input CIB, which is consumed.
 
     ``active`` and ``nodes`` are not updated: the scheduler must read them from the new ``after``.
     """
-    steps = tuple(step for step in run.steps if Action(step.resource, step.task, step.node) not in skipped)
+    steps = tuple(step for step in run.steps if GraphAction(step.resource, step.task, step.node) not in skipped)
     last = {(step.resource, step.node): step.task for step in steps if step.task in _ROLE_CHANGES}
     root = parse_xml(run.after)
     for resource, node in {(action.resource, action.node) for action in skipped}:

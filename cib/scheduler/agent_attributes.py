@@ -11,7 +11,7 @@ from quorate.cib.query.cluster import CibView, read_cib
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import PROMOTED_ROLES, Primitive, base_id
 from quorate.cib.query.values import as_score, number
-from quorate.cib.scheduler.result import ActiveInstance, Simulation
+from quorate.cib.scheduler.result import SimulatedInstance, Simulation
 from quorate.cib.scheduler.synthetic_status import Instances, set_transient_attribute
 
 PROMOTION_PREFIX = "master-"
@@ -119,7 +119,7 @@ def _promotable(cib: CibView) -> set[str]:
     return {name for clone in cib.containers if clone.promotable for name in cib.primitive_ids(clone.id)}
 
 
-def _promotion_attribute(cib: CibView, state: Simulation, item: ActiveInstance) -> tuple[str, str]:
+def _promotion_attribute(cib: CibView, state: Simulation, item: SimulatedInstance) -> tuple[str, str]:
     """Return the (node, name) of the attribute that holds the promotion score of *item*.
 
     See Pacemaker Explained, "Bundle Node Attributes", for ``container-attribute-target``.
@@ -131,7 +131,7 @@ def _promotion_attribute(cib: CibView, state: Simulation, item: ActiveInstance) 
 def _promotion_score(primitive: Primitive, role: str, current: str | None, peers: list[int]) -> str:
     if primitive.agent == _STATEFUL and current in (None, "5", "10"):
         return "10" if role in PROMOTED_ROLES else "5"
-    # A new instance must not outrank those whose scores come from a real cluster.
+    # A new instance must not outrank the instances whose scores come from a real cluster.
     return current or str(min((score for score in peers if score > 0), default=_DEFAULT_PROMOTION_SCORE))
 
 

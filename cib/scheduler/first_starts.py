@@ -26,8 +26,9 @@ _NOT_IN_DIGEST = ("id", "crm_feature_set", "op-digest", "on_node", "on_node_uuid
 def record_first_starts(root: etree._Element, graph: str) -> None:
     """Add the successful probes, starts and monitors of the transition *graph* (XML) to the status of *root*.
 
-    *root* must have no history. An action is left out if it can never begin, or if it follows one of another kind,
-    such as a promotion, unfencing or the start of a guest node. The next transition then contains it again.
+    *root* must have no history. An action is left out if it can never begin, or if it follows an action of another
+    kind, such as a promotion, unfencing or the start of a guest node. The next transition then contains the omitted
+    action again.
     """
     cib = read_cib(root)
     states = dict(cib.node_states)
@@ -51,7 +52,7 @@ def record_first_starts(root: etree._Element, graph: str) -> None:
 
 
 def _completed_actions(cib: CibView, graph: str) -> Iterator[etree._Element]:
-    """Yield the probes, starts and monitors that can be recorded, each after those that it waits for."""
+    """Yield the probes, starts and monitors that can be recorded, each after the actions that it waits for."""
     actions: dict[str, etree._Element] = {}
     inputs: dict[str, list[str]] = {}
     for synapse in parse_xml(graph).iterfind("synapse"):
@@ -115,7 +116,7 @@ def _record(history: etree._Element, action: etree._Element, call_id: int) -> No
 def _digest(attributes: dict[str, str], *, recurring: bool) -> str:
     """Return the digest of an action's parameters, as Pacemaker records it in ``op-digest``.
 
-    If Pacemaker computes another one, it repeats the action, which costs only time.
+    If Pacemaker computes a different digest, Pacemaker repeats the action, which costs only time.
     """
     parameters = {
         name: text

@@ -10,7 +10,7 @@ from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.query.resources import base_id
 
 
-class Action(NamedTuple):
+class GraphAction(NamedTuple):
     """An *operation* of the primitive *resource* on *node*."""
 
     resource: str
@@ -47,7 +47,7 @@ class TransitionGraph:
         """Return {action id: node} for each *operation* of the primitive *resource*."""
         return self._actions.get((resource, operation), {})
 
-    def finish_times(self) -> dict[Action, int]:
+    def finish_times(self) -> dict[GraphAction, int]:
         """Return when each action ends, if every agent call takes one unit of time.
 
         The result is empty if the graph has a cycle.
@@ -60,7 +60,7 @@ class TransitionGraph:
         except CycleError:
             return {}
         return {
-            Action(resource, operation, node): times[action]
+            GraphAction(resource, operation, node): times[action]
             for (resource, operation), nodes in self._actions.items()
             for action, node in nodes.items()
         }

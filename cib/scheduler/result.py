@@ -55,8 +55,8 @@ class PlannedAction:
         return f"{action}{where if self.instance else ''}{role}{reason}{' (blocked)' if self.blocked else ''}"
 
 
-class StepKind(StrEnum):
-    """What carries out an action: an agent, the fencer, nothing, or the controller."""
+class ExecutedActionKind(StrEnum):
+    """What carries out an action: an agent, the fencer, nothing (for a pseudo-action), or the controller."""
 
     RESOURCE = "resource"
     FENCE = "fence"
@@ -65,7 +65,7 @@ class StepKind(StrEnum):
 
 
 @dataclass(frozen=True)
-class Step:
+class ExecutedAction:
     """One executed action of a transition.
 
     Attributes:
@@ -73,7 +73,7 @@ class Step:
         interval: In milliseconds.
     """
 
-    kind: StepKind
+    kind: ExecutedActionKind
     task: str
     resource: str
     node: str
@@ -99,7 +99,7 @@ class Stall:
 
 
 @dataclass(frozen=True)
-class ActiveInstance:
+class SimulatedInstance:
     """A resource instance that Pacemaker considers active on a node. A multiply active one appears once per node.
 
     Attributes:
@@ -121,7 +121,7 @@ class ActiveInstance:
 
 
 @dataclass(frozen=True)
-class NodeState:
+class SimulatedNode:
     """The state of a node. *kind* is member, remote or ping; *container* is the resource that runs a guest node."""
 
     name: str
@@ -162,11 +162,11 @@ class Simulation:
     """
 
     actions: tuple[PlannedAction, ...]
-    steps: tuple[Step, ...]
-    active: frozenset[ActiveInstance]
+    steps: tuple[ExecutedAction, ...]
+    active: frozenset[SimulatedInstance]
     scores: tuple[Score, ...]
     fenced: frozenset[str]
-    nodes: tuple[NodeState, ...]
+    nodes: tuple[SimulatedNode, ...]
     quorum: bool
     after: str = field(repr=False)
     stalls: tuple[Stall, ...] = ()
@@ -175,10 +175,10 @@ class Simulation:
 
     @property
     def settled(self) -> bool:
-        """Whether the transition did no more than start recurring monitors, so that no further one follows."""
+        """Whether the transition only started recurring monitors, so that no further transition follows."""
         return all(
-            step.kind == StepKind.PSEUDO
-            or (step.kind == StepKind.RESOURCE and step.task == "monitor" and step.interval > 0)
+            step.kind == ExecutedActionKind.PSEUDO
+            or (step.kind == ExecutedActionKind.RESOURCE and step.task == "monitor" and step.interval > 0)
             for step in self.steps
         )
 
@@ -198,7 +198,7 @@ class Simulation:
         return frozenset(
             step.node
             for step in self.steps
-            if step.kind == StepKind.PSEUDO and step.task.startswith(f"stonith-{step.node}-")
+            if step.kind == ExecutedActionKind.PSEUDO and step.task.startswith(f"stonith-{step.node}-")
         )
 
     def host(self, node: str) -> str:
@@ -213,13 +213,13 @@ class Simulation:
         """Return the sorted nodes on which the primitive *resource* is active."""
         return tuple(sorted({active.node for active in self.instances(resource)}))
 
-    def instances(self, resource: str) -> Sequence[ActiveInstance]:
+    def instances(self, resource: str) -> Sequence[SimulatedInstance]:
         """Return the active instances of the primitive *resource*."""
         return self._by_resource.get(resource, ())
 
     @cached_property
-    def _by_resource(self) -> dict[str, list[ActiveInstance]]:
-        instances: dict[str, list[ActiveInstance]] = {}
+    def _by_resource(self) -> dict[str, list[SimulatedInstance]]:
+        instances: dict[str, list[SimulatedInstance]] = {}
         for active in self.active:
             instances.setdefault(active.resource, []).append(active)
         return instances
@@ -237,7 +237,7 @@ def parse_simulation(output: str, after: str) -> Simulation:
         raise Failed("crm_simulate printed no cluster status")
     actions = tuple(_planned(root))
     steps = tuple(_steps(root))
-    fenced = {step.node for step in steps if step.kind == StepKind.FENCE and step.task in _POWER_OFF_ACTIONS}
+    fenced = {step.node for step in steps if step.kind == ExecutedActionKind.FENCE and step.task in _POWER_OFF_ACTIONS}
     if revised is None:
         fenced = {action.node for action in actions if action.kind == "fence"}
     return Simulation(
@@ -282,31 +282,31 @@ def _planned(root: etree._Element) -> Iterator[PlannedAction]:
             )
 
 
-def _steps(root: etree._Element) -> Iterator[Step]:
+def _steps(root: etree._Element) -> Iterator[ExecutedAction]:
     for element in root.iterfind("transition/*"):
         node = element.get("node") or element.get("target") or ""
         if element.tag == "rsc_action":
             interval = int(element.get("interval") or 0)
-            yield Step(
-                kind=StepKind.RESOURCE,
+            yield ExecutedAction(
+                kind=ExecutedActionKind.RESOURCE,
                 task=element.get("op", ""),
                 resource=base_id(element.get("resource", "")),
                 node=node,
                 interval=interval,
             )
         elif element.tag == "fencing_action":
-            yield Step(StepKind.FENCE, element.get("op", ""), "", node)
+            yield ExecutedAction(ExecutedActionKind.FENCE, element.get("op", ""), "", node)
         else:
-            kind = StepKind.PSEUDO if element.tag == "pseudo_action" else StepKind.CLUSTER
-            yield Step(kind, element.get("task", ""), element.get("id", ""), node)
+            kind = ExecutedActionKind.PSEUDO if element.tag == "pseudo_action" else ExecutedActionKind.CLUSTER
+            yield ExecutedAction(kind, element.get("task", ""), element.get("id", ""), node)
 
 
-def _active(state: etree._Element) -> Iterator[ActiveInstance]:
+def _active(state: etree._Element) -> Iterator[SimulatedInstance]:
     for top in state.iterfind("resources/*"):
         for element in top.iter("resource"):
             instance = element.get("id", "")
             for node in element.iterfind("node"):
-                yield ActiveInstance(
+                yield SimulatedInstance(
                     resource=base_id(instance),
                     instance=instance,
                     owner=base_id(top.get("id", "")),
@@ -319,9 +319,9 @@ def _active(state: etree._Element) -> Iterator[ActiveInstance]:
                 )
 
 
-def _nodes(state: etree._Element) -> Iterator[NodeState]:
+def _nodes(state: etree._Element) -> Iterator[SimulatedNode]:
     for element in state.iterfind("nodes/node"):
-        yield NodeState(
+        yield SimulatedNode(
             name=element.get("name", ""),
             online=element.get("online") == "true",
             unclean=element.get("unclean") == "true",

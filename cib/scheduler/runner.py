@@ -24,9 +24,9 @@ from quorate.cib.query.constraints import CLI_PREFIXES
 from quorate.cib.scheduler.abort import skipped_actions, undo
 from quorate.cib.scheduler.agent_attributes import may_promote, set_agent_attributes, set_promotion_scores
 from quorate.cib.scheduler.first_starts import record_first_starts
-from quorate.cib.scheduler.graph import Action
+from quorate.cib.scheduler.graph import GraphAction
 from quorate.cib.scheduler.newer_syntax import translate_newer_syntax
-from quorate.cib.scheduler.result import PlannedAction, Simulation, StepKind, parse_simulation
+from quorate.cib.scheduler.result import ExecutedActionKind, PlannedAction, Simulation, parse_simulation
 from quorate.cib.scheduler.stalls import find_stalls
 from quorate.cib.scheduler.synthetic_status import (
     FEATURE_SET,
@@ -57,7 +57,7 @@ MAX_TRANSITIONS = 8
 """A cluster that has not settled this many transitions after an event is assumed to be in a transition loop."""
 
 _MAX_ABORTS = 24
-"""The same limit for aborted transitions, of which one recovery can need several."""
+"""The limit for aborted transitions. A single recovery can need several aborted transitions."""
 
 _MEMBERSHIP_TIMESTAMP = re.compile(r'\b(in_ccm|crmd)="[1-9]\d+"')
 _FEATURE_SET_ATTRIBUTE = re.compile(r'((?:<\?[^>]*>\s*)?<cib\b[^>]*?\bcrm_feature_set=")([\d.]+)')
@@ -163,8 +163,8 @@ def simulate(
     # Failures are injected in a separate run, so that their history entries can be completed before scheduling.
     separate = {_FAILURE}
     if any(injection.option == "--node-up" for injection in events) and _has_remote_nodes(text):
-        # With this option, crm_simulate adds every node that runs an action to the CIB as a full cluster node.
-        # It ignores --quorum unless another event is injected in the same run.
+        # With --node-up, crm_simulate adds every node that runs an action to the CIB as a full cluster node. It ignores
+        # --quorum unless another event is injected in the same run.
         separate |= {"--node-up", "--quorum"}
     if early := [injection for injection in events if injection.option in separate]:
         _, saved = tool.run(text, early, "--save-input")
@@ -184,8 +184,8 @@ def simulate(
         result = replace(result, stalls=find_stalls(read_cib(parse(text)), output.graph))
         result = replace(result, actions=tuple(_mark_stalled(action, result) for action in result.actions))
     if abort and may_promote(before := parse(text)) and (skipped := skipped_actions(read_cib(before), result)):
-        failed = {Action(item.resource, "start", item.node) for item in result.active if item.failed}
-        failed &= {Action(step.resource, step.task, step.node) for step in result.steps}
+        failed = {GraphAction(item.resource, "start", item.node) for item in result.active if item.failed}
+        failed &= {GraphAction(step.resource, step.task, step.node) for step in result.steps}
         succeeding = [injection for injection in others if injection.option != "--op-fail"]
         if succeeding == others or not failed:
             result = undo(result, before, skipped)
@@ -198,7 +198,10 @@ def simulate(
 
 
 def _mark_stalled(action: PlannedAction, run: Simulation) -> PlannedAction:
-    """Mark *action* as blocked if no part of it has run. The scheduler's own summary lists it as runnable."""
+    """Mark *action* as blocked if no part of it has run.
+
+    The scheduler's own summary lists such an action as runnable.
+    """
     place = action.resource, action.node
     stall = next((candidate for candidate in run.stalls if (candidate.resource, candidate.node) == place), None)
     begun = any((step.resource, step.node) == place and step.task not in ("monitor", "notify") for step in run.steps)
@@ -213,12 +216,16 @@ def _has_remote_nodes(cib: str) -> bool:
 def _correct_status(tool: _CrmSimulate, run: Simulation) -> Simulation:
     """Make the status changes that the controller makes during a transition but crm_simulate omits."""
     done = {
-        task: {(step.resource, step.node) for step in run.steps if step.kind == StepKind.RESOURCE and step.task == task}
+        task: {
+            (step.resource, step.node)
+            for step in run.steps
+            if step.kind == ExecutedActionKind.RESOURCE and step.task == task
+        }
         for task in ("delete", "start")
     }
     cleared = {(step.resource, step.node) for step in run.steps if step.task == "clear_failcount"}
     cancelled = 'operation="cancel"' in run.after
-    unfenced = {step.node for step in run.steps if step.kind == StepKind.FENCE and step.task == "on"}
+    unfenced = {step.node for step in run.steps if step.kind == ExecutedActionKind.FENCE and step.task == "on"}
     if not (run.aborted or cancelled or cleared or unfenced or run.fenced_guests or any(done.values())):
         return run
     root = parse(run.after)
@@ -286,8 +293,9 @@ class _CrmSimulate:
                 if timeout < self.timeout:
                     raise TimeLimitReached(self.time_limit.seconds) from None
                 raise SimulationTimeout(f"crm_simulate did not finish within {self.timeout:g} s") from None
-            # crm_simulate also fails if it could run only a part of the transition, but then prints the result.
-            # If it omits that after events, simulate() repeats the run without them, and any other error recurs.
+            # crm_simulate also fails if it could run only a part of the transition, but then prints the result. If
+            # crm_simulate prints no result after injected events, simulate() repeats the run without those events. Any
+            # other error then occurs again.
             has_run = "<revised_cluster_status" in done.stdout or (
                 "--simulate" in flags and _ENDS_AFTER_EVENTS.search(done.stdout)
             )
@@ -349,7 +357,8 @@ def steady_state(
 def cold_start(cib: etree._Element) -> Simulation:
     """Like :func:`steady_state`, but as if nothing were stopped, banned or in maintenance, and all tickets granted.
 
-    Those temporary settings would hide what the configuration prevents. So would a missing fencing device.
+    Those temporary settings would hide what the configuration prevents. A missing fencing device is ignored for the
+    same reason.
     """
     root = copy.deepcopy(cib)
     for element in root.xpath("configuration//nvpair | configuration/constraints/rsc_location"):

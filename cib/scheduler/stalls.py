@@ -1,7 +1,8 @@
 """Find the actions of a transition that can never begin, and the constraints that hold them back.
 
-The scheduler can plan an action that waits for an unrunnable one, or for itself through a cycle. The controller runs
-the rest and logs "Transition failed: terminated". crm_simulate calls that an invalid transition, and names no action.
+The scheduler can plan an action that waits for an unrunnable action, or for itself through a cycle. The controller runs
+the other actions and logs "Transition failed: terminated". crm_simulate calls that an invalid transition, and names no
+action.
 """
 
 from __future__ import annotations
@@ -47,7 +48,7 @@ def find_stalls(cib: CibView, graph: str) -> tuple[Stall, ...]:
         for action in synapse.iterfind("action_set/*"):
             actions[action.get("id", "")] = action
             inputs[action.get("id", "")] = list(triggers)
-    # An input that is not in the graph is unrunnable. Making it wait for itself keeps it from completing.
+    # An input that is not in the graph is unrunnable. Make that input wait for itself, so that it never completes.
     sorter = TopologicalSorter({action: inputs.get(action, [action]) for action in actions})
     stuck = set(actions)
     with suppress(CycleError):
@@ -77,7 +78,7 @@ def _is_reported(action: etree._Element) -> bool:
 
 
 def _path(waiting: Mapping[str, list[str]], action: str) -> Iterator[str]:
-    """Yield *action* and what it waits for in turn, up to an unrunnable action or the first repetition."""
+    """Yield *action* and the chain of actions that it waits for, up to an unrunnable action or the first repetition."""
     seen = set()
     while action in waiting and action not in seen:
         yield action

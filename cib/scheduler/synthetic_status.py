@@ -64,7 +64,7 @@ def disable_migration_thresholds(root: etree._Element) -> None:
     """Set each valid ``migration-threshold`` to 0, which changes no decision in a cluster without failures.
 
     For any other value, the scheduler searches for the fail count of every resource on every node. With hundreds of
-    remote nodes and their fencing devices, that takes most of its time.
+    remote nodes and their fencing devices, that search takes most of the scheduler's time.
     """
     for pair in root.xpath("configuration//meta_attributes/nvpair[@name='migration-threshold']"):
         if pair.get("value", "").isdecimal() or pair.get("value") == "INFINITY":
@@ -135,7 +135,10 @@ def record_unfencing(root: etree._Element, nodes: Collection[str], graph: etree.
 
 
 def drop_guest_connections(root: etree._Element) -> None:
-    """Remove the implicit guest node connections that ``--save-input`` writes. The next run would have two of each."""
+    """Remove the implicit guest node connections that ``--save-input`` writes.
+
+    Otherwise the next run would have each connection twice.
+    """
     for primitive in root.xpath("configuration/resources/primitive[meta_attributes/nvpair/@name='internal_rsc']"):
         remove_element(primitive)
 
@@ -143,8 +146,8 @@ def drop_guest_connections(root: etree._Element) -> None:
 def add_failure_digests(root: etree._Element) -> None:
     """Add the parameter digest that crm_simulate omits from injected failures.
 
-    Without it, the scheduler concludes that the operation's definition has changed, ignores the failure and restarts
-    the instance in every transition.
+    Without the digest, the scheduler concludes that the operation's definition has changed, ignores the failure and
+    restarts the instance in every transition.
     """
     for resource in root.iterfind("status/node_state/lrm/lrm_resources/lrm_resource"):
         digests = {

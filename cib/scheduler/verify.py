@@ -30,7 +30,10 @@ _WARNING = re.compile(r"^(?:\(\w+\)\s+)?warning: (?!Blind faith)(.+)", re.MULTIL
 _UPGRADE_NOTE = re.compile(r"^(?:\(\w+\)\s+)?(?:INFO|DEBUG): .*\n?", re.MULTILINE)
 """What Pacemaker's stylesheets (upgrade-2.10.xsl) print while they convert a valid CIB of an old schema."""
 _SUMMARY = "CIB did not pass schema validation"
-"""Pacemaker 3.0 adds this to any error, even if the schema accepts the CIB (``pcmk__verify`` in pcmk_verify.c)."""
+"""The summary that Pacemaker 3.0 adds to any error, even if the schema accepts the CIB.
+
+See ``pcmk__verify`` in pcmk_verify.c.
+"""
 
 
 @dataclass(frozen=True)
@@ -44,7 +47,7 @@ class VerifyMessages:
 def verify(xml: str, name: str = "the CIB") -> tuple[str, ...]:
     """Validate the configuration of the CIB *xml*, ignoring its status section. Errors are prefixed with *name*.
 
-    Returns warnings. A CIB from a newer Pacemaker gets one, because an older schema has to stand in for its own.
+    Returns warnings. A CIB from a newer Pacemaker gets a warning, because an older schema has to stand in for its own.
 
     Raises :class:`Failed` if the schema rejects it or crm_verify prints anything, even a warning. Raises
     :class:`Unavailable` if Pacemaker's tools are not installed.
@@ -84,7 +87,8 @@ def run_crm_verify(root: etree._Element) -> VerifyMessages:
     if errors := _messages(_ERROR, output):
         causes = tuple(error for error in errors if error != _SUMMARY)
         return VerifyMessages(errors=causes or errors)
-    # Pacemaker 2.1.5 only counts the warnings with -V. -VV lists them, but also some that it does not count.
+    # Pacemaker 2.1.5 only counts the warnings with -V. With -VV, it lists the warnings, but also lists some warnings
+    # that it does not count.
     warnings = _messages(_WARNING, output)
     if not warnings:
         _, verbose_output = _run(xml, "-VV")

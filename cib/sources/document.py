@@ -19,16 +19,19 @@ from quorate.cib.generate.xml import new_cib, render_cib
 from quorate.cib.sources.live import query
 from quorate.cib.topology.build import build
 from quorate.cib.topology.model import TlsMode, Topology
-from quorate.cib.topology.reader import parse_topology
+from quorate.cib.topology.reader import DefaultTls, parse_topology
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.errors import Problem
 
 LIVE = "live"
 MAX_XML_ELEMENTS = 500_000
 MAX_XML_ATTRIBUTES = 2_000_000
-"""Each element and attribute takes over 100 bytes of memory, however short it is in the file."""
+"""The limit for XML attributes.
+
+Each element and attribute takes over 100 bytes of memory, however short it is in the file.
+"""
 MAX_ATTRIBUTES_PER_ELEMENT = 200
-"""No element of a CIB has more than about 20, and lxml lists them in quadratic time."""
+"""No element of a CIB has more than about 20, and lxml lists the attributes in quadratic time."""
 _ATTRIBUTE = r"""\s+[^\s<>=]+\s*=\s*(?:"[^<"]*"|'[^<']*')"""
 _CROWDED_ELEMENT = re.compile(rf"<[^\s<>]+(?:{_ATTRIBUTE}){{{MAX_ATTRIBUTES_PER_ELEMENT + 1}}}")
 
@@ -54,7 +57,7 @@ class Document:
 
     @property
     def implied(self) -> frozenset[str]:
-        """The :attr:`.Topology.implied` settings. A CIB states everything."""
+        """The :attr:`.Topology.implied` settings. Empty if the source is a CIB, in which every setting is explicit."""
         return self.topology.implied if self.topology else frozenset()
 
     def line(self, element: etree._Element) -> int | None:
@@ -100,12 +103,12 @@ def load_document(source: str, cluster: Gateway | None = None) -> Document:
     return parse_document(read_source(source, cluster), source_name(source))
 
 
-def document_of(source: str, cluster: Gateway | None = None, *, default_tls: TlsMode = TlsMode.SERVICES) -> Document:
+def document_of(source: str, cluster: Gateway | None = None, *, default_tls: DefaultTls = TlsMode.SERVICES) -> Document:
     """Like :func:`load_document`, but also accept a topology file and return the CIB generated from it."""
     return document_of_text(read_source(source, cluster), source_name(source), default_tls=default_tls)
 
 
-def document_of_text(text: str, name: str, *, default_tls: TlsMode = TlsMode.SERVICES) -> Document:
+def document_of_text(text: str, name: str, *, default_tls: DefaultTls = TlsMode.SERVICES) -> Document:
     """Like :func:`parse_document`, but also accept a topology and return the CIB generated from it."""
     if is_topology(text):
         topology = parse_topology(text, name, default_tls=default_tls)
@@ -149,7 +152,7 @@ def read_source(source: str, cluster: Gateway | None = None) -> str:
 
 
 def _check_xml_size(text: str, name: str) -> None:
-    # Counted before parsing, which would take the memory. A comment counts as an element.
+    # Count the elements before parsing, because parsing would already use the memory. A comment counts as an element.
     if text.count("<") - text.count("</") > MAX_XML_ELEMENTS:
         raise Problem(f"{name}: is too large: it has more than {MAX_XML_ELEMENTS} XML elements")
     if text.count("=") > MAX_XML_ATTRIBUTES:

@@ -25,7 +25,7 @@ def query(cluster: Gateway) -> str:
             f"{cluster.node}: cannot query the CIB: {result.summary()}; "
             "check that Pacemaker is running there, or name a cluster node with --host"
         )
-    # Anything else would be read as a topology, which can name files on this machine.
+    # Any other output would be read as a topology, and a topology can name files on this machine.
     if not result.out.lstrip().startswith("<"):
         raise Unavailable(f"{cluster.node}: cannot query the CIB: cibadmin did not print XML")
     return result.out

@@ -13,18 +13,18 @@ from quorate.cib.topology.model import Topology
 
 def check_addresses(topology: Topology, items: Mapping[str, Entry]) -> None:
     """Raise Problem, at the section in *items*, for an address that has two owners or that other hosts cannot reach."""
-    # Names that resolve to a node identify it as well as its address does.
+    # A name that resolves to a node identifies that node, just as the node's address does.
     names = [node.name for node in topology.nodes] + [remote.name for remote in topology.remotes]
     owners = {canonical_host(name): f"node {name}" for name in names}
     local = all(ipaddress.ip_address(node.address).is_loopback for node in topology.nodes)
     for section, owner, text in _addresses(topology, items):
         host = canonical_host(text)
         fault = _fault(host, local=local)
-        # Several nodes can be behind one BMC address. The lint rule fencing-shared-target judges that.
+        # Several nodes can be behind one BMC address. The lint rule fencing-shared-target checks that case.
         other = owners.get(host, owner) if section == "fencing" else owners.setdefault(host, owner)
         if fault or other != owner:
             raise items[section].place.problem(f"{owner} cannot be at {text}, which {fault or f'belongs to {other}'}")
-    # A power switch or hypervisor may be at the address of another node, but not of one that it must switch off.
+    # A PDU or a hypervisor may have the address of a node, but not of a node that it must switch off.
     for device in () if local else topology.fencing:
         for text in (text for name, text in device.parameters if name in ("ip", "ipaddr")):
             if (owner := owners.get(canonical_host(text), "")) in {f"node {name}" for name in device.nodes}:

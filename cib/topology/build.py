@@ -10,16 +10,16 @@ from quorate.cib.generate.model import (
     Cib,
     Clone,
     ClusterNode,
-    Colocation,
     Constraint,
     Expression,
-    Group,
-    Location,
+    GeneratedColocation,
+    GeneratedGroup,
+    GeneratedLocation,
+    GeneratedPrimitive,
+    GeneratedRule,
     Order,
     OrderKind,
     Pairs,
-    Primitive,
-    Rule,
 )
 from quorate.cib.generate.model import Resource as CibResource
 from quorate.cib.pacemaker import options
@@ -52,10 +52,16 @@ def build(topology: Topology) -> Cib:
     )
 
 
-_REACHABLE = Rule((Expression(UNREACHABLE.pattern, "not_defined"),), "10000")
-"""Outweighs an address's stickiness and home node. Unlike a negative score, it cannot leave the address stopped."""
+_REACHABLE = GeneratedRule((Expression(UNREACHABLE.pattern, "not_defined"),), "10000")
+"""This score outweighs an address's stickiness and preferred node.
+
+Unlike a negative score, this score never stops an address.
+"""
 _STAND_IN_SCORE = "5000"
-"""Outweighs stickiness and the home node too, but is too low to keep an address on a node that is unreachable."""
+"""This score also outweighs stickiness and the preferred node.
+
+It is too low to keep an address on an unreachable node.
+"""
 
 
 def _nodes(topology: Topology) -> Iterator[ClusterNode]:
@@ -75,7 +81,7 @@ def _constraints(topology: Topology, nodes: Nodes) -> Iterator[Constraint]:
     addresses = {address for _, address in topology.frontend.addresses}
     for device in topology.fencing:
         if device.avoids:
-            yield Location(f"{device.name}-not-on-{device.avoids}", device.name, device.avoids, "-INFINITY")
+            yield GeneratedLocation(f"{device.name}-not-on-{device.avoids}", device.name, device.avoids, "-INFINITY")
     for service in topology.services:
         yield from locations(service.clone_id, service.placement, nodes)
         for name in service.after:
@@ -92,12 +98,12 @@ def _constraints(topology: Topology, nodes: Nodes) -> Iterator[Constraint]:
         if address in addresses:
             yield carrier_location(top, address)
         if address in addresses and topology.has_sentinel:
-            yield Location(f"{top}-on-reachable-node", top, rule=_REACHABLE)
-            rule = Rule((Expression(STANDS_IN.name(address), "defined"),), _STAND_IN_SCORE)
-            yield Location(f"{top}-on-stand-in", top, rule=rule)
+            yield GeneratedLocation(f"{top}-on-reachable-node", top, rule=_REACHABLE)
+            rule = GeneratedRule((Expression(STANDS_IN.name(address), "defined"),), _STAND_IN_SCORE)
+            yield GeneratedLocation(f"{top}-on-stand-in", top, rule=rule)
         yield from _resource_orders(resource, top_ids)
         for name, role in resource.colocated_with:
-            yield Colocation(
+            yield GeneratedColocation(
                 id=f"{resource.name}-with-{name}",
                 score="INFINITY",
                 resource=top,
@@ -112,8 +118,9 @@ def _resource_orders(resource: Resource, top_ids: dict[str, str]) -> Iterator[Or
     for name, role in resource.after:
         identifier = f"{name}-then-{resource.name}"
         if resource.fails_back:
-            # If only the start waited, the resource would be stopped at once and run nowhere in the meantime. The
-            # orders are asymmetrical, because their inverses would form a loop when an instance restarts.
+            # If only the address's start waited for the service, the address would stop on its current node at once,
+            # and run nowhere in the meantime. The orders are asymmetrical, because their inverses would form a loop
+            # when an instance restarts.
             yield Order(
                 identifier,
                 kind=kind,
@@ -135,7 +142,8 @@ def _resource_orders(resource: Resource, top_ids: dict[str, str]) -> Iterator[Or
         elif resource.alias_of:
             yield from _alias_orders(resource, name, top_ids[name])
         elif resource.starts_at_once:
-            # A start order would wait for an instance that is due to start on any node, and that waits for fencing.
+            # A start order would wait for an instance that is due to start on any node, and that start waits for
+            # fencing.
             identifier = f"{resource.name}-stops-before-{name}"
             yield Order(
                 identifier,
@@ -169,8 +177,8 @@ def _resource_orders(resource: Resource, top_ids: dict[str, str]) -> Iterator[Or
 def _alias_orders(alias: Resource, server: str, clone: str) -> Iterator[Order]:
     """Order *alias* after the *clone* of *server*, without making the order of their stops mandatory.
 
-    On a node without quorum, such an order blocks the server's stop once the alias has stopped there: it then waits for
-    the alias on the lost nodes, which cannot be fenced (Pacemaker 2.1.5).
+    On a node without quorum, a mandatory order blocks the server's stop once the alias has stopped there. The server's
+    stop then waits for the alias on the lost nodes, which cannot be fenced (Pacemaker 2.1.5).
     """
     top = alias.top_id
     yield Order(
@@ -191,7 +199,7 @@ def _alias_orders(alias: Resource, server: str, clone: str) -> Iterator[Order]:
         then_action="stop",
         symmetrical=False,
     )
-    # With its inverse, this order makes a restart of the server restart the alias. No stop waits for either of them.
+    # This order and its inverse restart the alias when the server restarts. Neither order delays a stop.
     yield Order(
         f"{alias.name}-restarts-with-{server}",
         kind=OrderKind.MANDATORY,
@@ -210,15 +218,15 @@ def _resource_defaults(topology: Topology) -> Pairs:
 def _properties(topology: Topology) -> Pairs:
     properties = {
         **dict(topology.options),
-        # Pacemaker sets this only when a DC is elected, so replacing the CIB would remove it until the next election.
+        # Pacemaker sets the name only when a DC is elected. A replaced CIB would have no name until the next election.
         "cluster-name": topology.name,
         "stonith-enabled": "true" if topology.fencing_enabled else "false",
     }
     return tuple(sorted(properties.items()))
 
 
-def _device(device: FencingDevice) -> Primitive:
-    return Primitive(
+def _device(device: FencingDevice) -> GeneratedPrimitive:
+    return GeneratedPrimitive(
         id=device.name,
         standard="stonith",
         provider="",
@@ -229,10 +237,10 @@ def _device(device: FencingDevice) -> Primitive:
     )
 
 
-def _remote(remote: Remote) -> Primitive:
+def _remote(remote: Remote) -> GeneratedPrimitive:
     # Without the server parameter, Pacemaker uses the resource id as the host name.
     server = (("server", remote.address),) if remote.address else ()
-    return Primitive(
+    return GeneratedPrimitive(
         id=remote.name,
         standard="ocf",
         provider="pacemaker",
@@ -244,7 +252,7 @@ def _remote(remote: Remote) -> Primitive:
 
 
 def _clone(service: Service, has_sentinel: bool, nodes: Nodes) -> Clone:
-    primitive = Primitive(
+    primitive = GeneratedPrimitive(
         id=service.id,
         standard="ocf",
         provider=QUORATE_PROVIDER,
@@ -267,7 +275,11 @@ def _clone_max(nodes: int | None) -> dict[str, str]:
 
 
 def _resource(resource: Resource, nodes: Nodes) -> CibResource:
-    child = Group(resource.name, resource.primitives, resource.meta) if resource.grouped else resource.primitives[0]
+    child = (
+        GeneratedGroup(resource.name, resource.primitives, resource.meta)
+        if resource.grouped
+        else resource.primitives[0]
+    )
     if resource.clone is None:
         return child
     meta = _clone_max(restricted_node_count(resource.placement, nodes))

@@ -1,15 +1,18 @@
-"""Derive the clone of ``ocf:quorate:carrier``, and the rules that lead the front end's addresses to a carrier."""
+"""Build the clone of ``ocf:quorate:carrier``, and the rules that keep floating addresses on a working interface."""
 
 from __future__ import annotations
 
 from quorate.agents.network.carrier import Carrier, attribute_name
-from quorate.cib.generate.model import Expression, Location, OrderKind, Primitive, Rule
+from quorate.cib.generate.model import Expression, GeneratedLocation, GeneratedPrimitive, GeneratedRule, OrderKind
 from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.topology.model import Placement, Resource
 from quorate.cib.topology.services import read_operations
 
 _SCORE = "20000"
-"""Outweighs stickiness, the home node and the sentinel's rule together. If all nodes are alike, it has no effect."""
+"""This score outweighs the sum of stickiness, the preferred node and the sentinel's rule.
+
+Equal scores have no effect.
+"""
 
 
 def carrier_check(addresses: list[Resource], placement: Placement) -> Resource:
@@ -20,7 +23,7 @@ def carrier_check(addresses: list[Resource], placement: Placement) -> Resource:
         # IPaddr2 also accepts INTERFACE:LABEL.
         interface = parameters.get("nic", "").partition(":")[0]
         words.append(f"{parameters['ip']}@{interface}" if interface else parameters["ip"])
-    primitive = Primitive(
+    primitive = GeneratedPrimitive(
         id=Carrier.name,
         standard="ocf",
         provider=QUORATE_PROVIDER,
@@ -41,7 +44,7 @@ def carrier_check(addresses: list[Resource], placement: Placement) -> Resource:
     )
 
 
-def carrier_location(resource: str, address: str) -> Location:
+def carrier_location(resource: str, address: str) -> GeneratedLocation:
     """Return the constraint for the *resource* with *address*. A node on which no check runs counts as connected."""
-    rule = Rule((Expression(attribute_name(address), "not_defined"),), _SCORE)
-    return Location(f"{resource}-needs-carrier", resource, rule=rule)
+    rule = GeneratedRule((Expression(attribute_name(address), "not_defined"),), _SCORE)
+    return GeneratedLocation(f"{resource}-needs-carrier", resource, rule=rule)

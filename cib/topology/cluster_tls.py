@@ -1,4 +1,4 @@
-"""Which value of ``tls`` the resources of an existing cluster have."""
+"""Find the value of ``tls`` that matches the resources of an existing cluster."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from quorate.cib.topology.tls import parameters_with_tls
 
 
 def tls_of_cluster(cib: etree._Element, without_services: TlsMode = TlsMode.SERVICES) -> TlsMode:
-    """Return the mode that changes no service of *cib*. A CIB does not show how Galera replicates.
+    """Return the TLS mode that the services of *cib* already use. A CIB does not show Galera's replication settings.
 
     *without_services* is returned if *cib* has no service whose parameters depend on the mode.
     """

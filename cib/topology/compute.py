@@ -12,7 +12,7 @@ from quorate.agents.compute.setting import MONITOR_INTERVAL, HostSetting
 from quorate.agents.compute.sriov_vfs import SriovVfs
 from quorate.cib.formats import duration
 from quorate.cib.formats.yaml_source import Entry
-from quorate.cib.generate.model import Operation, OrderKind, Pairs, Primitive
+from quorate.cib.generate.model import GeneratedOperation, GeneratedPrimitive, OrderKind, Pairs
 from quorate.cib.pacemaker import options
 from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.topology import compute_keys as keys
@@ -176,7 +176,7 @@ def _conflict(first: ComputeSetting, second: ComputeSetting) -> str:
 
 def _clone(setting: ComputeSetting, interval: int) -> Resource:
     operations = tuple(
-        Operation(
+        GeneratedOperation(
             action.name,
             duration.canonical(interval if action.interval else 0),
             duration.canonical(action.timeout * 1000),
@@ -185,7 +185,7 @@ def _clone(setting: ComputeSetting, interval: int) -> Resource:
         for action in setting.agent.actions
         if action.name in ("start", "stop", "monitor")
     )
-    primitive = Primitive(
+    primitive = GeneratedPrimitive(
         id=setting.id,
         standard="ocf",
         provider=QUORATE_PROVIDER,

@@ -71,7 +71,7 @@ def _settings(entry: Entry, path: tuple[str, ...], depth: int) -> Iterator[tuple
             yield from _settings(item, (*path, read_name(item, key)), depth - 1)
         return
     value = plain_value(entry)
-    # Corosync's token is a packet. Its options, such as token_retransmit, are times and counts.
+    # In Corosync, "token" means a packet and not a secret. Options such as token_retransmit are times and counts.
     is_about_totem = path[0] == "corosync" and path[-1].startswith("token")
     if not is_about_totem and is_secret(path[-1], value):
         raise entry.place.problem("is a secret; keep it in the secrets directory or in a file of your own on the nodes")

@@ -19,13 +19,19 @@ from quorate.lib.ocf.agent import Agent
 from quorate.lib.redact import is_secret
 
 LAYOUT_PARAMETERS = ("unit", "binary", "options")
-"""As keys, these describe Debian's package. As parameters, they choose another layout, as for a built-in service."""
+"""Names that are both keys of a declaration and parameters.
+
+The key describes Debian's package. The parameter overrides the key, as for a built-in service.
+"""
 
 _RESERVED_NAMES = ("default", "corosync", "pacemaker", "horizon")
 _RESERVED_PREFIXES = ("galera-", "ndb-", "rabbitmq-")
-"""HAProxy has further sections with such names."""
+"""A service's name cannot have these prefixes, because HAProxy's configuration has other sections with such names."""
 _RESERVED_PROJECTS = ("root", "admin", "mysql", "sys", "quorate", "rabbitmq", "haproxy", "hacluster", "nobody")
-"""These are accounts or databases of the system, of the back ends, or of Keystone's administrator."""
+"""A project cannot have these names.
+
+They are accounts or databases of the system, of the back ends, or of Keystone's administrator.
+"""
 
 
 def read_agent(name: str, entry: Entry) -> type[Agent]:
@@ -51,7 +57,10 @@ def read_agent(name: str, entry: Entry) -> type[Agent]:
 
 @cache
 def _declare(generic: str, name: str, **attributes: object) -> type[Agent]:
-    """Equal declarations share one class, so that their topologies are equal too."""
+    """Return the class for a declaration.
+
+    Equal declarations share one class, so that their topologies compare equal.
+    """
     agent = registry.load(generic)
     assert issubclass(agent, GenericService)
     return agent.declare(name, **attributes)
@@ -138,7 +147,10 @@ def _split(option: str) -> tuple[str, str]:
 
 
 def _attributes(values: dict[str, Any]) -> dict[str, object]:
-    """Convert the *values* of the keys to an agent's class attributes. Most have the same name and form."""
+    """Convert the *values* of the keys to an agent's class attributes.
+
+    Most attributes have the same name and form as their key.
+    """
     attributes: dict[str, object] = {}
     for key, value in values.items():
         match key:
@@ -159,7 +171,8 @@ def _attributes(values: dict[str, Any]) -> dict[str, object]:
             case "shared_secrets":
                 attributes[key] = tuple(map(_split, value))
             case "listen_options":
-                # Each project's own server has other options for TLS, if it has any.
+                # The TLS options of a project's own HTTP server differ between projects, and some servers have no TLS
+                # options.
                 attributes["lacks_tls"] = True
                 attributes["listen_section"] = _split(value[0])[0]
                 attributes[key] = tuple(_split(option)[1] for option in value)

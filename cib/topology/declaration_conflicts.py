@@ -47,7 +47,10 @@ def _default(agent: type[Agent], name: str) -> str:
 
 
 def _check_unit(service: Service, entry: Entry, earlier: list[Service]) -> None:
-    """Two resources for one unit would stop and start it against each other. Only Apache can be shared."""
+    """Raise Problem if two resources manage one unit, because each would stop the other's service.
+
+    Only Apache can be shared.
+    """
     owners = dict.fromkeys(_SYSTEM_UNITS, "the system")
     owners |= {_default(agent, "unit"): f"the built-in service {agent.name}" for agent in AGENTS}
     owners |= {other.effective_parameters.get("unit", ""): other.name for other in earlier}
@@ -106,7 +109,7 @@ def _check_pair(service: Service, entry: Entry, other: Service) -> None:
 
 
 def _used_ports(topology: Topology, services: list[Service]) -> Iterator[tuple[int, str]]:
-    """Yield each port of *services* and of the cache, with its user."""
+    """Yield each port of *services* and of the cache, with the service that uses the port."""
     yield int(_default(load("memcached"), "port")), "memcached"
     for service in services:
         if topology.frontend.proxy and (service.http_port or service.agent.proxy_port):

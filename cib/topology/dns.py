@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from quorate.agents.network.dns_alias import KEY_FILE, DnsAlias, parse_address
 from quorate.agents.openstack.rpc import RpcService
 from quorate.cib.formats.yaml_source import Entry, suggest
-from quorate.cib.generate.model import OrderKind, Pairs, Primitive
+from quorate.cib.generate.model import GeneratedPrimitive, OrderKind, Pairs
 from quorate.cib.pacemaker import options
 from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.topology import keys
@@ -27,7 +27,7 @@ _PARAMETERS = {parameter.name: parameter for parameter in DnsAlias.parameters}
 
 @dataclass(frozen=True)
 class _Target:
-    """A clone that an alias can name. *port* is its HTTP port, or 0. HAProxy offers it on *proxy_port*.
+    """A clone that an alias can name. *port* is its HTTP port, or 0. HAProxy offers the clone on *proxy_port*.
 
     Other ports are not checked by default: MariaDB blocks a host whose connections end without a login.
     """
@@ -129,7 +129,10 @@ def _server(target: _Target, own: dict[str, Entry], frontend: Frontend, floating
 
 
 def _addresses(entry: Entry, server: _Target, nodes: Nodes, floating: tuple[Resource, ...]) -> str:
-    """Return the parameter ``addresses``: each node's round-robin addresses if there are any, or else its own."""
+    """Return the parameter ``addresses``.
+
+    It has each node's round-robin addresses if there are any, or else the node's own address.
+    """
     homes = [(resource.placement.prefers[0][0], dict(resource.primitives[0].parameters)["ip"]) for resource in floating]
     pairs = []
     for node in allowed_nodes(server.placement, nodes):
@@ -147,7 +150,7 @@ def _clone(
     identifier: str, *, parameters: Pairs, server: _Target, service: str, first: tuple[str, ...], has_sentinel: bool
 ) -> Resource:
     operations = read_operations(DnsAlias, None, with_sentinel=has_sentinel)
-    primitive = Primitive(
+    primitive = GeneratedPrimitive(
         id=identifier,
         standard="ocf",
         provider=QUORATE_PROVIDER,

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 
 from quorate.cib.formats import duration
 from quorate.cib.formats.yaml_source import Entry, suggest
-from quorate.cib.generate.model import Operation, Pairs
+from quorate.cib.generate.model import GeneratedOperation, Pairs
 from quorate.cib.pacemaker import options
 from quorate.cib.query import host_map
 from quorate.cib.query.fencing import nodes_without_device
@@ -20,9 +20,9 @@ from quorate.cib.topology.nodes import attribute_pairs, expand
 _OPERATIONS = {"monitor": (60, 20), "start": (0, 20)}
 _DEFAULT_TIMEOUT = 20
 
-# Pacemaker recovers nothing else while it waits for a start or for the first run of a monitor, and a silent device
-# takes the whole timeout for each. A restart repairs no device, and a failed device is still used for fencing.
-# So failures are only recorded, and the monitor keeps running in the background.
+# Pacemaker recovers nothing else while it waits for a start or for the first run of a monitor, and a silent device uses
+# the whole timeout both times. A restart repairs no device, and a failed device is still used for fencing. So failures
+# are only recorded, and the monitor keeps running in the background.
 _ON_FAIL = (("on-fail", "ignore"),)
 # When a failure expires, Pacemaker schedules the monitor again, and waits for its first run.
 _META = {"failure-timeout": "0"}
@@ -218,12 +218,12 @@ def _read_parameters(entry: Entry | None) -> Pairs:
     return parameters
 
 
-def _read_operations(entry: Entry | None) -> tuple[Operation, ...]:
+def _read_operations(entry: Entry | None) -> tuple[GeneratedOperation, ...]:
     given = entry.mapping(_OPERATIONS, "fencing device operation") if entry else {}
     return tuple(_read_operation(name, given.get(name)) for name in _OPERATIONS)
 
 
-def _read_operation(name: str, entry: Entry | None) -> Operation:
+def _read_operation(name: str, entry: Entry | None) -> GeneratedOperation:
     default_interval, min_timeout = _OPERATIONS[name]
     allowed = ("interval", "timeout") if default_interval else ("timeout",)
     given = entry.mapping(allowed) if entry else {}
@@ -239,4 +239,4 @@ def _read_operation(name: str, entry: Entry | None) -> Operation:
             raise given["timeout"].place.problem(
                 f"{given['timeout'].text} is shorter than the {min_timeout}s that a fencing device needs"
             )
-    return Operation(name, duration.canonical(interval), duration.canonical(timeout), _ON_FAIL)
+    return GeneratedOperation(name, duration.canonical(interval), duration.canonical(timeout), _ON_FAIL)

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 
 from quorate.cib.formats.yaml_source import Entry, suggest
-from quorate.cib.generate.model import Level, TargetKind
+from quorate.cib.generate.model import GeneratedLevel, TargetKind
 from quorate.cib.topology import keys
 from quorate.cib.topology.fencing import Fencing
 from quorate.cib.topology.fencing_templates import WATCHDOG
@@ -18,9 +18,9 @@ _PLAIN = re.compile(r"[A-Za-z0-9_-]+")
 _PATTERN = re.compile(r"[!#-&(-\[\]-~]+")
 
 
-def read_levels(entry: Entry, nodes: tuple[str, ...], fencing: Fencing) -> tuple[Level, ...]:
+def read_levels(entry: Entry, nodes: tuple[str, ...], fencing: Fencing) -> tuple[GeneratedLevel, ...]:
     """Return the fencing levels. Each device must exist and, if the target is a named node, be able to fence it."""
-    levels: list[Level] = []
+    levels: list[GeneratedLevel] = []
     seen: set[tuple[TargetKind, str, str]] = set()
     for element in entry.sequence("a list of targets with their devices"):
         items = keys.LEVEL.read(element)
@@ -29,7 +29,9 @@ def read_levels(entry: Entry, nodes: tuple[str, ...], fencing: Fencing) -> tuple
                 raise source.place.problem(f"fencing levels for {target!r} are defined twice")
             seen.add((kind, attribute, target))
             for index, devices in enumerate(_read_device_lists(items["devices"], kind, target, fencing), start=1):
-                levels.append(Level(kind=kind, target=target, index=index, devices=devices, attribute=attribute))
+                levels.append(
+                    GeneratedLevel(kind=kind, target=target, index=index, devices=devices, attribute=attribute)
+                )
     return tuple(levels)
 
 

@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterator, Mapping
 
 from quorate.cib.formats.yaml_source import Entry, suggest
-from quorate.cib.generate.model import Operation, OrderKind, Pairs, Primitive
+from quorate.cib.generate.model import GeneratedOperation, GeneratedPrimitive, OrderKind, Pairs
 from quorate.cib.pacemaker import options
 from quorate.cib.pacemaker.agent_metadata import query_metadata
 from quorate.cib.topology import keys
@@ -37,9 +37,9 @@ _ADDRESS_META = (
     ("requires", "quorum"),
 )
 _ADDRESS_FAILURE_META = (
-    # If the interface is missing, IPaddr2's start returns OCF_ERR_CONFIGURED, which stops the address on every node.
-    # So the first failed monitor moves the address. By the time that failure expires, the carrier check keeps it away.
-    # With on-fail=ignore instead, Pacemaker would ignore the threshold too, and repeat the start without a pause.
+    # If the interface is missing, IPaddr2's start returns OCF_ERR_CONFIGURED, which stops the address on every node. So
+    # the first failed monitor moves the address. When that failure expires, the carrier check keeps the address off the
+    # node. With on-fail=ignore instead, Pacemaker would ignore the threshold too, and repeat the start without a pause.
     ("failure-timeout", "20s"),
     ("migration-threshold", "1"),
 )
@@ -132,7 +132,7 @@ def _address_resources(
         raise items["addresses"].place.problem("must list at least one address")
     members = {node.name: node for node in nodes if isinstance(node, Node)}
     used_addresses = {node.address for node in nodes} | {node.ring1_address for node in members.values()}
-    # Both halves of a two-node cluster have quorum, so only fencing keeps an address on one of them.
+    # Both halves of a two-node cluster have quorum, so only fencing prevents the address from running on both nodes.
     meta = () if len(members) == 2 else _ADDRESS_META
     resources = {}
     for key, name, item in _numbered(given):
@@ -165,17 +165,19 @@ def _address_resources(
     return resources
 
 
-def _address_primitive(identifier: str, parameters: dict[str, str], meta: Pairs) -> Primitive:
-    """Return an IPaddr2 resource that can take its address from a node that has not been fenced and still has it."""
+def _address_primitive(identifier: str, parameters: dict[str, str], meta: Pairs) -> GeneratedPrimitive:
+    """Return an IPaddr2 resource that can start while an unfenced node still has the address."""
     refresh: Pairs = ()
     if ":" in parameters["ip"]:
-        # Duplicate address detection would fail the start while that node's kernel answers.
+        # Duplicate address detection would fail the start while the kernel of the previous node still answers for the
+        # address.
         parameters = {"nodad": "true"} | parameters
     elif "arp_count_refresh" not in parameters:
-        # Each monitor corrects the clients' ARP caches. As a parameter of the resource, this would also make the probe
-        # on a returning node announce its outdated address, and adding it would restart the resource.
+        # Each monitor corrects the clients' ARP caches. Set arp_count_refresh only on the monitor. As a resource
+        # parameter, it would make the probe on a returning node announce an outdated address, and adding the parameter
+        # would restart the resource.
         refresh = (("arp_count_refresh", "3"),)
-    return Primitive(
+    return GeneratedPrimitive(
         id=identifier,
         standard="ocf",
         provider="heartbeat",
@@ -183,10 +185,10 @@ def _address_primitive(identifier: str, parameters: dict[str, str], meta: Pairs)
         parameters=with_address_defaults(ADDRESS_AGENT, tuple(parameters.items())),
         meta=tuple(sorted((*meta, *_ADDRESS_FAILURE_META))),
         operations=(
-            Operation("monitor", "5s", "20s", parameters=refresh),
-            Operation("start", "0s", "20s"),
-            # A stop that times out fences the node, and a node that is short of CPU time needs no reboot.
-            Operation("stop", "0s", "120s"),
+            GeneratedOperation("monitor", "5s", "20s", parameters=refresh),
+            GeneratedOperation("start", "0s", "20s"),
+            # A stop that times out gets the node fenced, but a node that only lacks CPU time needs no reboot.
+            GeneratedOperation("stop", "0s", "120s"),
         ),
     )
 
@@ -242,7 +244,7 @@ def _further_parameters(items: dict[str, Entry]) -> dict[str, str]:
     return dict(attribute_pairs(items["parameters"]))
 
 
-def _read_proxy(entry: Entry | None, frontend: Entry, warnings: list[str]) -> Primitive | None:
+def _read_proxy(entry: Entry | None, frontend: Entry, warnings: list[str]) -> GeneratedPrimitive | None:
     given: dict[str, Entry] = {}
     place = frontend
     if entry is not None:

@@ -31,22 +31,6 @@ def _options_record(kinds: Mapping[str, Kind], label: str) -> Record:
     return Record({name: Key(kind) for name, kind in kinds.items()}, label)
 
 
-def _set_by_operator(*, crmsh: str, pcs: str) -> str:
-    """Return the error message for a removed key, whose settings are made with these subcommands instead."""
-    return (
-        f"is no longer a topology key; delete it, and use `crm {crmsh}` or `pcs {pcs}` instead. "
-        "`quorate deploy` keeps what the cluster already has"
-    )
-
-
-_REMOVED_FROM_NODES = {"utilization": _set_by_operator(crmsh="node utilization", pcs="node utilization")}
-_REMOVED_FROM_RESOURCES = {"utilization": _set_by_operator(crmsh="resource utilization", pcs="resource utilization")}
-_REMOVED_SECTIONS = {
-    "tags": _set_by_operator(crmsh="configure tag", pcs="tag"),
-    "alerts": _set_by_operator(crmsh="configure alert", pcs="alert"),
-    "defaults": _set_by_operator(crmsh="configure rsc_defaults|op_defaults", pcs="resource [op] defaults"),
-}
-
 RESOURCE_META = _options_record(options.RESOURCE_META, "meta attribute")
 SERVICE_META = _options_record(options.SERVICE_META, "meta attribute")
 ANY_CLONE_META = _options_record(options.ANY_CLONE_META, "meta attribute")
@@ -74,7 +58,6 @@ NODE = Record(
         "ring1-address": Key(TEXT, "Its IP address on a second network, for a redundant Corosync link."),
         **_NODE_PROPERTIES,
     },
-    removed=_REMOVED_FROM_NODES,
 )
 _TIMING = Record(
     {"interval": Key(options.TIME, "Monitor interval."), "timeout": Key(options.TIME)},
@@ -89,7 +72,6 @@ REMOTE = Record(
         "meta": Key(RESOURCE_META),
         **_NODE_PROPERTIES,
     },
-    removed=_REMOVED_FROM_NODES,
 )
 
 TEMPLATES = ("ipmi", "redfish", "sbd", "watchdog", "libvirt", "external")
@@ -143,7 +125,6 @@ SERVICE = Record(
         "meta": Key(SERVICE_META, "Meta attributes of the clone."),
         **_PLACEMENT,
     },
-    removed=_REMOVED_FROM_RESOURCES,
 )
 _AGENT = Scalar(pattern="(ocf:[^:]+|systemd|service|lsb):[^:]+")
 RESOURCE_OPERATION = _options_record(
@@ -156,9 +137,7 @@ _PRIMITIVE = {
     "operations": Key(_OPERATIONS, "Operations by name. Name additional monitors monitor-SUFFIX."),
     "meta": Key(RESOURCE_META),
 }
-GROUP_MEMBER = Record(
-    {"name": Key(_ID, "The primitive's id.", required=True), **_PRIMITIVE}, removed=_REMOVED_FROM_RESOURCES
-)
+GROUP_MEMBER = Record({"name": Key(_ID, "The primitive's id.", required=True), **_PRIMITIVE})
 RESOURCE = Record(
     {
         **_PRIMITIVE,
@@ -168,7 +147,6 @@ RESOURCE = Record(
         **_PLACEMENT,
         "with": Key(_NAMES, "Services or resources to colocate with. NAME:promoted selects the promoted instance."),
     },
-    removed=_REMOVED_FROM_RESOURCES,
 )
 
 PROXY = Record({key: _PRIMITIVE[key] for key in ("agent", "parameters", "operations")})
@@ -331,5 +309,4 @@ TOPOLOGY = Record(
             "Raw XML to copy into the CIB.",
         ),
     },
-    removed=_REMOVED_SECTIONS,
 )

@@ -12,7 +12,7 @@ from quorate.agents.registry import SERVICE_AGENTS
 from quorate.agents.sentinel.agent import Sentinel
 from quorate.cib.formats.duration import milliseconds
 from quorate.cib.formats.yaml_source import suggest
-from quorate.cib.generate.model import Level, Operation, OrderKind, Pairs, Primitive
+from quorate.cib.generate.model import GeneratedLevel, GeneratedOperation, GeneratedPrimitive, OrderKind, Pairs
 from quorate.cib.pacemaker.quorum import two_node
 from quorate.cib.topology.extra import Fragment
 from quorate.cib.topology.fencing_templates import WATCHDOG_TIMEOUT
@@ -23,7 +23,7 @@ from quorate.lib.ocf.agent import Agent
 SERVICE_NAMES = tuple(agent.name for agent in SERVICE_AGENTS)
 SENTINEL = Sentinel.name
 _PROXY_PORT_OFFSET = 10_000
-"""Gives HAProxy's default port. A service's own port is taken, because Debian's units listen on every address."""
+"""HAProxy's default port is the service's port plus this, because Debian's units listen on every address."""
 
 
 class TlsMode(StrEnum):
@@ -71,7 +71,7 @@ class Remote:
     roles: tuple[str, ...] = ()
     attributes: Pairs = ()
     parameters: Pairs = ()
-    operations: tuple[Operation, ...] = ()
+    operations: tuple[GeneratedOperation, ...] = ()
     meta: Pairs = ()
 
 
@@ -84,7 +84,7 @@ class FencingDevice:
     nodes: tuple[str, ...]
     parameters: Pairs
     meta: Pairs
-    operations: tuple[Operation, ...]
+    operations: tuple[GeneratedOperation, ...]
     avoids: str = ""
 
 
@@ -108,16 +108,16 @@ class Resource:
     (service or resource name, role) pairs, where the role is ``Promoted`` or empty.
 
     *before* names services that start after this resource. *ordering* is the ``kind`` of these order constraints.
-    *fails_back* marks an address that returns to its preferred node. It keeps running on its current node until the
-    services in *after* have started. *starts_at_once* marks an address that does not wait for them, and only stops
-    before them.
+    *fails_back* marks an address that returns to its preferred node. Such an address keeps running on its current node
+    until the services in *after* have started. *starts_at_once* marks an address that does not wait for the services in
+    *after*, and only stops before those services.
 
-    Those in *waits_for* start first if they start in the same transition. *alias_of* is the service or resource to
-    which this DNS alias leads.
+    The services in *waits_for* start before this resource if they start in the same transition. *alias_of* is the
+    service or resource to which this DNS alias leads.
     """
 
     name: str
-    primitives: tuple[Primitive, ...]
+    primitives: tuple[GeneratedPrimitive, ...]
     grouped: bool
     meta: Pairs
     clone: Pairs | None
@@ -176,7 +176,7 @@ class Frontend:
     that accept connections on the addresses themselves, without a proxy.
 
     While ``quorate deploy`` moves the front end, the files also serve the *old_listeners*, and the addresses and names
-    in *old_hosts*. A topology file cannot state these.
+    in *old_hosts*. A topology file cannot state these two fields.
     """
 
     proxy: Placement | None = None
@@ -297,8 +297,8 @@ class Service:
     id: str
     clone_id: str
     parameters: Pairs
-    operations: tuple[Operation, ...]
-    sentinel_operations: tuple[Operation, ...]
+    operations: tuple[GeneratedOperation, ...]
+    sentinel_operations: tuple[GeneratedOperation, ...]
     meta: Pairs
     after: tuple[str, ...]
     ordering: OrderKind
@@ -324,8 +324,8 @@ class Topology:
     *fencing_enabled* is false only for ``fencing: none``. With watchdog fencing it is true although *fencing* may be
     empty; the watchdog timeout is then in *options*.
 
-    *options* includes Quorate's defaults. *resource_defaults* holds only the file's values, because Quorate's depend on
-    whether the sentinel is included.
+    *options* includes Quorate's defaults. *resource_defaults* holds only the file's values, because Quorate's resource
+    defaults depend on whether the sentinel is included.
     *implied* names the generated properties, resource defaults and order constraints that the file does not state.
     """
 
@@ -338,7 +338,7 @@ class Topology:
     services: tuple[Service, ...]
     extra: tuple[Fragment, ...] = ()
     remotes: tuple[Remote, ...] = ()
-    levels: tuple[Level, ...] = ()
+    levels: tuple[GeneratedLevel, ...] = ()
     resources: tuple[Resource, ...] = ()
     invariants: Invariants = Invariants()
     frontend: Frontend = Frontend()
@@ -357,14 +357,14 @@ class Topology:
 
     @property
     def has_sentinel(self) -> bool:
-        """Whether the sentinel is one of the services. Recurring monitors are then only a fallback."""
+        """Whether the sentinel is one of the services. With a sentinel, recurring monitors are only a fallback."""
         return any(service.name == SENTINEL for service in self.services)
 
     @property
     def cuts_off_sick_nodes(self) -> bool:
-        """Whether the sentinels remove a dead member, so that no client waits for Corosync's token."""
+        """Whether the sentinels remove a dead member, so that no client waits for Corosync's token timeout."""
         settings = [service.effective_parameters for service in self.services if service.name == SENTINEL]
-        # The number of nodes does not count, because Corosync's options cannot change while nodes are added.
+        # Ignore the number of nodes, because Corosync's options cannot change while nodes are being added.
         return any(each["sick_nodes"] == "act" and each["readiness_port"] != "0" for each in settings)
 
     @property

@@ -9,7 +9,7 @@ from itertools import product
 
 from quorate.cib.formats import duration, secret
 from quorate.cib.formats.yaml_source import Entry
-from quorate.cib.generate.model import Operation, Pairs
+from quorate.cib.generate.model import GeneratedOperation, Pairs
 from quorate.cib.pacemaker import options
 from quorate.cib.topology import keys
 from quorate.cib.topology.model import Node, Remote
@@ -240,7 +240,7 @@ def _read_remote_parameters(entry: Entry | None) -> Pairs:
     return pairs
 
 
-def _read_remote_operations(entry: Entry | None) -> tuple[Operation, ...]:
+def _read_remote_operations(entry: Entry | None) -> tuple[GeneratedOperation, ...]:
     given = entry.mapping(_OPERATIONS, "remote node operation") if entry else {}
     operations = []
     for name, (interval, timeout) in _OPERATIONS.items():
@@ -252,6 +252,8 @@ def _read_remote_operations(entry: Entry | None) -> tuple[Operation, ...]:
             if milliseconds[key] < 1000:
                 raise item.place.problem("must be at least 1s")
         operations.append(
-            Operation(name, duration.canonical(milliseconds["interval"]), duration.canonical(milliseconds["timeout"]))
+            GeneratedOperation(
+                name, duration.canonical(milliseconds["interval"]), duration.canonical(milliseconds["timeout"])
+            )
         )
     return tuple(operations)

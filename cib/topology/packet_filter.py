@@ -1,4 +1,4 @@
-"""Complete the addresses that the packet filter admits to each service."""
+"""Add the implied addresses to each service's ``packet_filter_sources``."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from quorate.agents.common.filtered import PACKET_FILTER_SOURCES
-from quorate.cib.generate.model import Pairs, Primitive
+from quorate.cib.generate.model import GeneratedPrimitive, Pairs
 from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.topology.model import Service, Topology
 from quorate.cib.topology.placement import Nodes, allowed_nodes
@@ -17,8 +17,8 @@ _SOURCES = PACKET_FILTER_SOURCES.name
 def with_filter_sources(topology: Topology) -> Topology:
     """Return *topology* with the ``packet_filter_sources`` that it implies.
 
-    A node that reaches Galera from a further address reaches the other services from there too, so Galera's value is
-    their default. The cache also admits every node that may run one of its clients.
+    A node that reaches Galera from a further address also uses that address for the other services, so Galera's value
+    is the default for those services. The cache also admits every node that may run one of its clients.
     """
     galera = next((service for service in topology.services if service.name == "galera"), None)
     default = dict(galera.parameters).get(_SOURCES, "") if galera else ""
@@ -31,7 +31,7 @@ def with_filter_sources(topology: Topology) -> Topology:
             return service
         return replace(service, parameters=_with_sources(service.parameters, (), default))
 
-    def complete_cache(primitive: Primitive) -> Primitive:
+    def complete_cache(primitive: GeneratedPrimitive) -> GeneratedPrimitive:
         if (primitive.provider, primitive.type) != (QUORATE_PROVIDER, "memcached"):
             return primitive
         return replace(primitive, parameters=_with_sources(primitive.parameters, clients, default))

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from quorate.cib.formats.yaml_source import Entry, suggest
-from quorate.cib.generate.model import Expression, Location, Pairs, Rule
+from quorate.cib.generate.model import Expression, GeneratedLocation, GeneratedRule, Pairs
 from quorate.cib.pacemaker import options
 from quorate.cib.topology.model import Node, Placement, Remote
 
@@ -64,15 +64,15 @@ def _matches(node: Node | Remote, roles: Collection[str]) -> bool:
     return kind in roles or any(role in roles for role in node.roles)
 
 
-def locations(resource: str, placement: Placement, nodes: Nodes) -> list[Location]:
+def locations(resource: str, placement: Placement, nodes: Nodes) -> list[GeneratedLocation]:
     """Return the location constraints that implement *placement* for the resource id *resource*."""
     constraints = []
     if restricted_node_count(placement, nodes) is not None:
         conditions = tuple(_expression(role) for role in placement.on or (MEMBERS,))
-        rule = Rule(conditions, score="0", any=len(conditions) > 1)
-        constraints.append(Location(f"{resource}-on", resource, rule=rule, discovery="exclusive"))
+        rule = GeneratedRule(conditions, score="0", any=len(conditions) > 1)
+        constraints.append(GeneratedLocation(f"{resource}-on", resource, rule=rule, discovery="exclusive"))
     for node, score in placement.prefers:
-        constraints.append(Location(f"{resource}-prefers-{node}", resource, node=node, score=score))
+        constraints.append(GeneratedLocation(f"{resource}-prefers-{node}", resource, node=node, score=score))
     return constraints
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
 from quorate.cib.formats import secret, yaml_source
@@ -32,23 +32,41 @@ from quorate.cib.topology.resources import read_resources
 from quorate.cib.topology.services import read_ordering, read_services
 from quorate.cib.topology.tls import missing_tls_warnings, read_tls, services_with_tls
 from quorate.cib.topology.workers import read_workers
+from quorate.lib.errors import Problem
 
 DEFAULT_NAME = "quorate"
+DefaultTls = TlsMode | Callable[[Topology], TlsMode]
 
 
 def read_topology(
-    path: str | Path, overlays: Iterable[str | Path] = (), *, default_tls: TlsMode = TlsMode.SERVICES
+    path: str | Path, overlays: Iterable[str | Path] = (), *, default_tls: DefaultTls = TlsMode.SERVICES
 ) -> Topology:
     """Read the YAML file *path* with *overlays* merged in. Raises :class:`quorate.lib.errors.Problem`.
 
-    *default_tls* applies without the key ``tls``. For an existing cluster, pass the mode that the cluster has.
+    *default_tls* applies if the topology lacks the key ``tls``. For an existing cluster, pass the cluster's TLS mode,
+    or a function that finds that mode. The function gets the topology with an arbitrary TLS mode, and is called only if
+    the key is missing.
     """
-    return _read_root(overlay.load(path, overlays), default_tls)
+    return _read(overlay.load(path, overlays), default_tls)
 
 
-def parse_topology(text: str, file: str = "topology", *, default_tls: TlsMode = TlsMode.SERVICES) -> Topology:
+def parse_topology(text: str, file: str = "topology", *, default_tls: DefaultTls = TlsMode.SERVICES) -> Topology:
     """Parse a topology from YAML *text*. *file* is used in error messages and to resolve a relative ``base``."""
-    return _read_root(overlay.resolve_base(yaml_source.parse(text, file), (file,)), default_tls)
+    return _read(overlay.resolve_base(yaml_source.parse(text, file), (file,)), default_tls)
+
+
+def _read(root: Entry, default_tls: DefaultTls) -> Topology:
+    if isinstance(default_tls, TlsMode):
+        return _read_root(root, default_tls)
+    try:
+        topology = _read_root(root, TlsMode.SERVICES)
+    except Problem:
+        # TLS changes some ports, so the topology of an existing cluster may be valid only without TLS.
+        topology = _read_root(root, TlsMode.SST)
+    if "tls" in root.items:
+        return topology
+    mode = default_tls(topology)
+    return topology if mode is topology.tls else _read_root(root, mode)
 
 
 def _read_root(root: Entry, default_tls: TlsMode) -> Topology:
@@ -166,7 +184,7 @@ def _implied_settings(cluster: dict[str, Entry]) -> frozenset[str]:
 def _default_orders(
     items: dict[str, Entry], services: tuple[Service, ...], resources: tuple[Resource, ...]
 ) -> set[str]:
-    """Return the ids that order constraints get if no ``after`` key asks for them, with any selection of services."""
+    """Return the ids of the order constraints that no ``after`` key asks for, for any selection of services."""
     unordered = [service for service in services if "after" not in items["services"].items[service.name].items]
     ids = {f"{first.id}-then-{then.id}" for first in services for then in unordered}
     stated = items["resources"].items if "resources" in items else {}

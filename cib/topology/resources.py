@@ -8,7 +8,7 @@ from collections.abc import Collection
 from quorate.agents import registry
 from quorate.cib.formats import duration
 from quorate.cib.formats.yaml_source import Entry, suggest
-from quorate.cib.generate.model import Operation, OrderKind, Pairs, Primitive
+from quorate.cib.generate.model import GeneratedOperation, GeneratedPrimitive, OrderKind, Pairs
 from quorate.cib.pacemaker import options
 from quorate.cib.pacemaker.agent_metadata import Metadata, query_metadata
 from quorate.cib.query.values import boolean
@@ -38,7 +38,10 @@ longer advised timeout causes a warning.
 """
 
 _UNIT_TIMEOUTS = dict.fromkeys(("start", "stop", "monitor"), 100_000)
-"""What Pacemaker advises for every unit (lib/services/systemd.c). systemd itself waits 90 s before it kills one."""
+"""The timeouts that Pacemaker advises for every systemd unit (lib/services/systemd.c).
+
+systemd itself waits 90 s before it kills a unit.
+"""
 
 
 def read_resources(
@@ -108,14 +111,14 @@ def _check_promoted_references(items: dict[str, Entry], resources: Collection[Re
                     raise items[resource.name].items[key].place.problem(f"{other!r} is not promotable")
 
 
-def _read_group_member(entry: Entry, warnings: list[str]) -> Primitive:
+def _read_group_member(entry: Entry, warnings: list[str]) -> GeneratedPrimitive:
     items = keys.GROUP_MEMBER.read(entry)
     if "agent" not in items:
         raise entry.place.problem("the key 'agent' is missing")
     return read_primitive(identifier(items["name"]), items, entry, warnings)
 
 
-def read_primitive(name: str, items: dict[str, Entry], entry: Entry, warnings: list[str]) -> Primitive:
+def read_primitive(name: str, items: dict[str, Entry], entry: Entry, warnings: list[str]) -> GeneratedPrimitive:
     """Read the primitive *name* from *items* and append to *warnings*. Missing keys are reported at *entry*."""
     text = items["agent"].string("an agent such as ocf:heartbeat:IPaddr2")
     match = _AGENT.fullmatch(text)
@@ -138,7 +141,7 @@ def read_primitive(name: str, items: dict[str, Entry], entry: Entry, warnings: l
             warnings.append(f"{items['agent'].place}: {text} is not installed here, so its parameters are not checked")
         parameters = with_address_defaults(text, _read_parameters(text, items, entry, metadata))
         operations = _read_operations(items["agent"], items.get("operations"), metadata, warnings)
-    return Primitive(
+    return GeneratedPrimitive(
         id=name,
         standard=standard,
         provider=match["provider"] or "",
@@ -152,7 +155,7 @@ def read_primitive(name: str, items: dict[str, Entry], entry: Entry, warnings: l
 def with_address_defaults(agent: str, parameters: Pairs) -> Pairs:
     """Return the sorted *parameters*, with ``preferred_lft=0`` for a floating IPv6 address unless they say otherwise.
 
-    Linux would make the newest address the source of the node's own connections, which break when it moves. A
+    Linux would make the newest address the source of the node's own connections, which break when the address moves. A
     deprecated address is avoided (RFC 6724, rule 3). See https://bugs.launchpad.net/bugs/1686357.
     """
     given = dict(parameters)
@@ -182,7 +185,7 @@ def _read_parameters(agent: str, items: dict[str, Entry], entry: Entry, metadata
 
 def _read_operations(
     agent: Entry, entry: Entry | None, metadata: Metadata | None, warnings: list[str]
-) -> tuple[Operation, ...]:
+) -> tuple[GeneratedOperation, ...]:
     given = entry.mapping() if entry else {}
     advised = (
         {action.name: metadata.advised_timeout(action.name) or 0 for action in metadata.actions} if metadata else {}
@@ -191,7 +194,7 @@ def _read_operations(
     for name in ("monitor", "start", "stop"):
         if name not in operations:
             timeout = _default_timeout(agent.text, name)
-            operations[name] = Operation(
+            operations[name] = GeneratedOperation(
                 name, _DEFAULT_MONITOR_INTERVAL if name == "monitor" else "0s", duration.canonical(timeout)
             )
     for key, operation in sorted(operations.items()):
@@ -218,7 +221,7 @@ def _default_timeout(agent: str, operation: str) -> int:
     return timeouts.get(operation, _FALLBACK_TIMEOUT)
 
 
-def _read_operation(agent: str, key: str, entry: Entry, advised: dict[str, int]) -> Operation:
+def _read_operation(agent: str, key: str, entry: Entry, advised: dict[str, int]) -> GeneratedOperation:
     match = _OPERATION.fullmatch(key)
     if match is None:
         raise entry.place.problem(f"invalid operation {key!r}; use a name such as start, monitor or monitor-SUFFIX")
@@ -245,7 +248,7 @@ def _read_operation(agent: str, key: str, entry: Entry, advised: dict[str, int])
         raise items["timeout"].place.problem(
             f"{items['timeout'].text} is shorter than the {duration.canonical(minimum)} that {agent} advises for {name}"
         )
-    return Operation(
+    return GeneratedOperation(
         name=name,
         interval=duration.canonical(times["interval"]),
         timeout=duration.canonical(times["timeout"]),

@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping
 
 from quorate.cib.formats import duration, secret
 from quorate.cib.formats.yaml_source import Entry, suggest
-from quorate.cib.generate.model import Operation, OrderKind, Pairs
+from quorate.cib.generate.model import GeneratedOperation, OrderKind, Pairs
 from quorate.cib.pacemaker import options
 from quorate.cib.topology import order
 from quorate.cib.topology.declaration import read_agent
@@ -80,7 +80,10 @@ def _read_service(
 
 
 def read_parameters(agent: type[Agent], service: Entry, entry: Entry | None, nodes: Nodes) -> Pairs:
-    """Return the parameters in *entry*, and ``peers`` from *nodes*. Raises Problem, at *service* if one is missing."""
+    """Return the parameters in *entry*, and ``peers`` from *nodes*.
+
+    Raises Problem. A missing parameter is reported at *service*.
+    """
     declared = {parameter.name: parameter for parameter in agent.parameters}
     given = entry.mapping() if entry else {}
     for key, item in given.items():
@@ -150,7 +153,7 @@ def _operation_key(action: Action) -> str:
     return f"{action.name}-{action.depth}" if action.depth else action.name
 
 
-def read_operations(agent: type[Agent], entry: Entry | None, *, with_sentinel: bool) -> tuple[Operation, ...]:
+def read_operations(agent: type[Agent], entry: Entry | None, *, with_sentinel: bool) -> tuple[GeneratedOperation, ...]:
     """Return the operations that *agent* declares, with the overrides in *entry*. Raises Problem."""
     actions = {_operation_key(action): action for action in agent.actions if action.name not in _NOT_OPERATIONS}
     given = entry.mapping(actions, f"{agent.name} operation") if entry else {}
@@ -162,8 +165,8 @@ def read_operations(agent: type[Agent], entry: Entry | None, *, with_sentinel: b
         if interval is None:
             interval = (action.interval or 0) * 1000
             sentinel_interval = (action.watched_interval or 0) * 1000
-            # Keep the normal interval if the longer one collides with an interval set in the file, so that adding the
-            # sentinel never makes a topology invalid.
+            # Keep the normal interval if the longer interval for the sentinel collides with an interval set in the
+            # file, so that adding the sentinel never makes a topology invalid.
             if with_sentinel and sentinel_interval not in (
                 intervals[k] for k, other in actions.items() if other.name == action.name
             ):
@@ -192,7 +195,7 @@ def _read_interval(action: Action, entry: Entry | None) -> int | None:
     return interval
 
 
-def _read_operation(agent: type[Agent], action: Action, entry: Entry | None, interval: int) -> Operation:
+def _read_operation(agent: type[Agent], action: Action, entry: Entry | None, interval: int) -> GeneratedOperation:
     given = entry.mapping() if entry else {}
     timeout = action.timeout * 1000
     if "timeout" in given:
@@ -206,7 +209,7 @@ def _read_operation(agent: type[Agent], action: Action, entry: Entry | None, int
     for key, item in given.items():
         if key not in ("interval", "timeout"):
             attributes[key] = options.OPERATION[key].check(item)
-    return Operation(
+    return GeneratedOperation(
         name=action.name,
         interval=duration.canonical(interval),
         timeout=duration.canonical(timeout),

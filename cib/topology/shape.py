@@ -93,7 +93,7 @@ class Record:
     Attributes:
         keys: The keys by name.
         label: What error messages call a key.
-        removed: The error message for each key that earlier versions accepted.
+        removed: The error message for each key that similar records have, but that this record must not have.
         declared: The shape of further keys, which name declared services. A JSON Schema cannot know those names.
     """
 

@@ -13,7 +13,6 @@ CA_FILE = "/etc/quorate/tls/ca.pem"
 """On every node of a site with TLS: the CA of the certificates that the services present to their clients."""
 MYSQL_DIRECTORY = "/etc/mysql/quorate-tls"
 
-_REMOVED_MODES = ("replication", "transition")
 _SERVER_PARAMETERS = ("binary", "unit", "ini", "apache_config", "envvars")
 _SQL_OPTIONS = " ".join(
     f"--ssl-{option}={MYSQL_DIRECTORY}/{file}"
@@ -27,18 +26,13 @@ def read_tls(entry: Entry | None, default: TlsMode) -> TlsMode:
         return default
     expected = f"one of {', '.join(TlsMode)}"
     mode = entry.scalar(expected)
-    if mode in _REMOVED_MODES:
-        raise entry.place.problem(
-            f"{mode!r} no longer exists; write 'all' to keep Galera's replication encrypted, or else 'sst'. "
-            "To switch a running cluster, run `quorate deploy` with --allow-outage"
-        )
     if mode not in tuple(TlsMode):
         raise entry.type_error(expected)
     return TlsMode(mode)
 
 
 def missing_tls_warnings(root: Entry, mode: TlsMode) -> Iterator[str]:
-    """Warn if the topology *root* leaves its services without TLS only because the cluster was set up like that."""
+    """Warn if the topology *root* leaves its services without TLS only because the existing cluster has no TLS."""
     if "tls" not in root.items and not mode.encrypts_services:
         yield (
             f"{root.place.file}: this cluster was set up without TLS for its APIs, SQL, AMQP, Erlang and NDB, so "
@@ -50,13 +44,13 @@ def missing_tls_warnings(root: Entry, mode: TlsMode) -> Iterator[str]:
 def has_default_http_server(agent: type[Agent], given: Mapping[str, str]) -> bool:
     """Return whether *agent*, with the *given* parameters, runs the HTTP server that Debian's package sets up."""
     defaults = {parameter.name: parameter.default or "" for parameter in agent.parameters}
-    # The parameter `config` is Apache's file for the dashboard, and oslo.config's for the others.
+    # The parameter `config` is Apache's file for the dashboard, and an oslo.config file for the other services.
     names = (*_SERVER_PARAMETERS, *(() if "apache_config" in defaults else ("config",)))
     return "probe_path" in defaults and all(given[name] == defaults.get(name) for name in names if name in given)
 
 
 def parameters_with_tls(agent: type[Agent], given: Mapping[str, str]) -> dict[str, str]:
-    """Return the *given* parameters of *agent*, and those that TLS needs where they are not given."""
+    """Return the *given* parameters of *agent*, plus the parameters that TLS needs and that are not given."""
     if agent.name == "ndb-sql":
         others = given.get("options", "").removeprefix(_SQL_OPTIONS).strip()
         return {**given, "options": f"{_SQL_OPTIONS} {others}".strip()}

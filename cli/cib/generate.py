@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+from functools import partial
+from pathlib import Path
 
 import click
 from lxml import etree
@@ -18,12 +20,12 @@ from quorate.cib.plan.plan import outages
 from quorate.cib.plan.update import update
 from quorate.cib.sources.document import load_document
 from quorate.cib.topology.build import build
-from quorate.cib.topology.cluster_tls import tls_of_cluster
-from quorate.cib.topology.model import TlsMode, Topology
+from quorate.cib.topology.model import Topology
 from quorate.cib.topology.reader import read_topology
 from quorate.cib.topology.schema import topology_schema
 from quorate.cli.access import Access, cluster_options
 from quorate.cli.cib.options import ALLOW
+from quorate.cli.default_tls import SITE, tls_for_cib
 from quorate.cli.output import echo_data, print_warnings
 from quorate.lib.errors import Failed, Unavailable
 
@@ -51,6 +53,7 @@ SCOPES = ("resources", "constraints")
 @click.option(
     "--overlay", "overlays", metavar="FILE", multiple=True, help="Merge FILE into the topology. Can be repeated."
 )
+@SITE
 @ALLOW
 @cluster_options
 def generate_command(
@@ -63,6 +66,7 @@ def generate_command(
     scope: str | None,
     services: str | None,
     overlays: tuple[str, ...],
+    site: Path | None,
     allowed: tuple[str, ...],
 ) -> None:
     """Generate a CIB from the file TOPOLOGY. The output is deterministic.
@@ -88,8 +92,7 @@ def generate_command(
         raise click.UsageError("--scope requires --format xml")
     cluster = access.gateway_for(against)
     current = None if against is None else load_document(against, cluster).root
-    default_tls = TlsMode.SERVICES if current is None else tls_of_cluster(current)
-    parsed = read_topology(topology, overlays, default_tls=default_tls)
+    parsed = read_topology(topology, overlays, default_tls=partial(tls_for_cib, current, topology, site))
     print_warnings(parsed.warnings)
     if services is not None:
         parsed = parsed.only(name.strip() for name in services.split(","))
@@ -102,7 +105,7 @@ def generate_command(
     if output is None or output == "-":
         echo_data(text)
     else:
-        # An update can repeat a password that the cluster already has.
+        # With --against, write a private file, because the update can contain a password that the cluster already has.
         write_atomically(output, text, private=against is not None)
 
 

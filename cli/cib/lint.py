@@ -6,15 +6,16 @@ import click
 
 from quorate.admin.workstation.nodeconfig import lint_rules
 from quorate.cib.lint import report
-from quorate.cib.lint.rule import Severity
+from quorate.cib.lint.rule import LintSeverity
 from quorate.cib.lint.rules import RULES
 from quorate.cib.lint.run import lint, select_rules, skipped_checks
 from quorate.cib.pacemaker.agent_metadata import BuiltinCatalogue, InstalledCatalogue
 from quorate.cli.access import Access, cluster_options
 from quorate.cli.output import echo
+from quorate.lib.table import aligned
 
 _ALL_RULES = (*RULES, *lint_rules.RULES)
-_SEVERITIES = [severity.value for severity in Severity]
+_SEVERITIES = [severity.value for severity in LintSeverity]
 
 
 @click.command("lint")
@@ -74,15 +75,15 @@ def lint_command(
     3 tool or cluster unavailable.
     """
     if list_rules:
-        for rule in _ALL_RULES:
-            click.echo(f"{rule.id:35} {rule.severity.value:8} {rule.title}")
+        for line in aligned([(rule.id, rule.severity.value, rule.title) for rule in _ALL_RULES]):
+            click.echo(line)
         return
     if source is None:
         raise click.UsageError("Missing argument 'CIB|TOPOLOGY|live|-'.")
-    rules = select_rules(_split_ids(only), _split_ids(ignore), Severity(severity), _ALL_RULES)
+    rules = select_rules(_split_ids(only), _split_ids(ignore), LintSeverity(severity), _ALL_RULES)
     catalogue = InstalledCatalogue() if agents else BuiltinCatalogue()
     document = access.document(source)
-    findings = lint(document, rules, catalogue, Severity(severity))
+    findings = lint(document, rules, catalogue, LintSeverity(severity))
     if agents:
         for message in skipped_checks(document, rules, catalogue):
             echo(f"{document.name}: {message}", err=True)
@@ -95,7 +96,7 @@ def lint_command(
         for line in as_text(document, findings):
             echo(line)
         echo(f"{document.name}: {report.summary(findings)}", err=True)
-    context.exit(1 if any(finding.rule.severity is not Severity.NOTE for finding in findings) else 0)
+    context.exit(1 if any(finding.rule.severity is not LintSeverity.NOTE for finding in findings) else 0)
 
 
 def _split_ids(text: str | None) -> list[str]:

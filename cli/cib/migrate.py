@@ -104,6 +104,6 @@ def migrate_command(source: str, dry_run: bool, allowed: tuple[str, ...], timeou
     Exit codes: 0 success; 1 failed; 2 invalid input, or the cluster is not healthy; 3 tool or cluster unavailable;
     5 the old agents were restored.
     """
-    # The services of other agents keep running, so they cannot get TLS.
+    # A migration does not restart the services, so it cannot switch them to TLS.
     wanted = document_of(source, default_tls=TlsMode.SST).root
     migrate(access.gateway, wanted, SettleTimeout(timeout), echo, dry_run=dry_run, allowed=allowed)

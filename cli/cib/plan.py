@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Iterable
+from functools import partial
 
 import click
 
@@ -18,12 +19,19 @@ from quorate.cib.plan.merge import merge_configuration
 from quorate.cib.plan.plan import load, make_plan, save
 from quorate.cib.plan.reloading import builtin_reloadable_parameters, read_reloadable_parameters
 from quorate.cib.plan.update import Update, update
-from quorate.cib.sources.document import LIVE, document_of, parse_document
-from quorate.cib.topology.cluster_tls import tls_of_cluster
-from quorate.cib.topology.model import TlsMode
+from quorate.cib.sources.document import (
+    LIVE,
+    document_of,
+    document_of_text,
+    is_topology,
+    parse_document,
+    read_source,
+    source_name,
+)
 from quorate.cli.access import Access, cluster_options
 from quorate.cli.cib.options import ALLOW, TIMEOUT
 from quorate.cli.cib.plan_text import change_lines, plan_lines
+from quorate.cli.default_tls import tls_for_cib
 from quorate.cli.output import echo, print_warnings
 from quorate.lib.untrusted import printable
 
@@ -121,7 +129,7 @@ def plan_command(
     """
     cluster = access.gateway_for(against, new)
     current = document_of(against, cluster)
-    stated = document_of(new, cluster, default_tls=tls_of_cluster(current.root))
+    stated = document_of(new, cluster, default_tls=partial(tls_for_cib, current.root, new, None))
     reloadable = read_reloadable_parameters(access.gateway) if against == LIVE else builtin_reloadable_parameters
     updated = Update(stated.root, ()) if prune else update(current.root, stated.root, stated.implied)
     checked = check_change(current.root, merge_configuration(current.root, updated.cib), allowed)
@@ -195,8 +203,16 @@ def rollback_command(backup: str, timeout: float, access: Access, as_json: bool)
 
 def _differences(old: str, new: str, access: Access) -> tuple[Change, ...]:
     cluster = access.gateway_for(old, new)
-    before = document_of(old, cluster)
-    after = document_of(new, cluster, default_tls=TlsMode.SERVICES if before.topology else tls_of_cluster(before.root))
+    sources = [(source, read_source(source, cluster)) for source in (old, new)]
+    cibs = {source: parse_document(text, source_name(source)) for source, text in sources if not is_topology(text)}
+    # If one source is a topology without the key tls and the other is a CIB, the topology takes its TLS mode from that
+    # CIB.
+    cib = next((document.root for document in cibs.values()), None)
+    before, after = (
+        cibs.get(source)
+        or document_of_text(text, source_name(source), default_tls=partial(tls_for_cib, cib, source, None))
+        for source, text in sources
+    )
     return differences(normalize(before.root), normalize(after.root))
 
 

@@ -7,8 +7,8 @@ from collections.abc import Iterable, Iterator
 import click
 
 from quorate.cib.plan.diff import ADDED, REMOVED, Change
-from quorate.cib.plan.plan import Plan
-from quorate.cib.plan.predict import Effect, Instance
+from quorate.cib.plan.plan import CibPlan
+from quorate.cib.plan.predict import PredictedAction, PredictedInstance
 
 _MARKS = {ADDED: ("+", "green"), REMOVED: ("-", "red")}
 _HIGHLIGHTED_ACTIONS = ("fence", "stop", "recover")
@@ -25,7 +25,7 @@ def change_lines(changes: Iterable[Change]) -> Iterator[str]:
             yield f"    ({change.note})"
 
 
-def plan_lines(plan: Plan) -> Iterator[str]:
+def plan_lines(plan: CibPlan) -> Iterator[str]:
     """Yield the lines of a plan: changes, predicted actions, placement changes and risks."""
     base = plan.base
     name = base.cluster or "(unnamed)"
@@ -62,7 +62,7 @@ def _heading(text: str) -> str:
     return click.style(text, bold=True)
 
 
-def _effect_lines(effects: Iterable[Effect], placeholder: str) -> Iterator[str]:
+def _effect_lines(effects: Iterable[PredictedAction], placeholder: str) -> Iterator[str]:
     empty = True
     for effect in effects:
         empty = False
@@ -73,7 +73,7 @@ def _effect_lines(effects: Iterable[Effect], placeholder: str) -> Iterator[str]:
         yield f"  {placeholder}"
 
 
-def _placement_changes(before: Iterable[Instance], after: Iterable[Instance]) -> list[str]:
+def _placement_changes(before: Iterable[PredictedInstance], after: Iterable[PredictedInstance]) -> list[str]:
     """Return a line such as ``api: n1 n2 → n1`` for each resource whose placement changes."""
     old = _placement(before)
     new = _placement(after)
@@ -84,7 +84,7 @@ def _placement_changes(before: Iterable[Instance], after: Iterable[Instance]) ->
     ]
 
 
-def _placement(instances: Iterable[Instance]) -> dict[str, str]:
+def _placement(instances: Iterable[PredictedInstance]) -> dict[str, str]:
     """Return a text such as ``n1(Promoted) n2`` for each resource."""
     labels: dict[str, list[str]] = {}
     for instance in instances:

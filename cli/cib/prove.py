@@ -14,10 +14,10 @@ from rich.table import Table
 
 from quorate.cib.formats.files import refuse_overwriting, write_atomically
 from quorate.cib.prove import report
-from quorate.cib.prove.engine import Options, prove
+from quorate.cib.prove.engine import ProofOptions, prove
 from quorate.cib.prove.html import render_html
 from quorate.cib.prove.invariants import NAMES, Invariants, from_topology
-from quorate.cib.prove.proof import INVALID, NO_QUORUM, UNKNOWN, VALID, Counterexample, Proof, Result
+from quorate.cib.prove.proof import INVALID, NO_QUORUM, UNKNOWN, VALID, CaseResult, Counterexample, Proof
 from quorate.cib.scheduler.time_limit import UNLIMITED, TimeLimit
 from quorate.cli.access import Access, cluster_options
 from quorate.lib.errors import Inconclusive, Problem
@@ -115,7 +115,7 @@ def prove_command(
     document = access.document(file)
     declared = from_topology(document.topology) if document.topology else Invariants()
     invariants = _apply_overrides(declared, active=active, services=services, without=without, even_split=even_split)
-    options = Options(
+    options = ProofOptions(
         depth=depth,
         samples=samples,
         seed=seed,
@@ -242,11 +242,11 @@ def matrix(proof: Proof) -> Table:
     return grid
 
 
-def _lost_instances(proof: Proof, result: Result, name: str) -> bool:
+def _lost_instances(proof: Proof, result: CaseResult, name: str) -> bool:
     return result.counts.get(name, proof.services[name]) < proof.services[name]
 
 
-def _cell(proof: Proof, result: Result, name: str) -> str:
+def _cell(proof: Proof, result: CaseResult, name: str) -> str:
     remaining = result.counts.get(name)
     if remaining is None:
         return ""

@@ -5,7 +5,7 @@ A rule belongs here if it predicts an outage or a loss of data that ``crm_verify
 
 from __future__ import annotations
 
-from quorate.cib.lint.rule import Rule
+from quorate.cib.lint.rule import LintRule
 from quorate.cib.lint.rules import (
     addresses,
     clones,
@@ -22,7 +22,7 @@ from quorate.cib.lint.rules import (
     values,
 )
 
-THEMES: tuple[tuple[str, tuple[Rule, ...]], ...] = (
+THEMES: tuple[tuple[str, tuple[LintRule, ...]], ...] = (
     ("Pacemaker's own checks", crm_verify.RULES),
     ("Fencing", (*fencing.RULES, *fence_parameters.RULES)),
     ("Quorum and cluster-wide settings", cluster.RULES),
@@ -36,5 +36,5 @@ THEMES: tuple[tuple[str, tuple[Rule, ...]], ...] = (
     ("Secrets", secrets.RULES),
     ("Names and values", values.RULES),
 )
-RULES: tuple[Rule, ...] = tuple(rule for _, rules in THEMES for rule in rules)
+RULES: tuple[LintRule, ...] = tuple(rule for _, rules in THEMES for rule in rules)
 BY_ID = {rule.id: rule for rule in RULES}

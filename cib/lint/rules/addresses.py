@@ -42,7 +42,7 @@ def _placing_attributes(cib: CibView, address: Primitive) -> Iterator[str]:
 
 
 def _link_attributes(cib: CibView, address: Primitive) -> Iterator[str]:
-    """Yield the node attributes in which a clone reports on a link that may be the one of *address*."""
+    """Yield the node attributes in which a clone reports the state of a link that *address* may use."""
     ip = numeric(value(address.parameters, "ip") or "")
     interface = value(address.parameters, "nic")
     for check in cib.primitives:

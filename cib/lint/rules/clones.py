@@ -8,11 +8,11 @@ from quorate.cib.lint.rule import ERROR, WARNING, Context, Violation, rule
 from quorate.cib.lint.rules.operations import ADDRESS_AGENTS
 from quorate.cib.query.constraints import JUNCTION, kind_of, needs_any_instance
 from quorate.cib.query.nvpairs import value
-from quorate.cib.query.resources import Container, ResourceKind
+from quorate.cib.query.resources import ParentResource, ResourceKind
 from quorate.cib.query.values import boolean, number
 
 
-def _clones(context: Context) -> Iterator[Container]:
+def _clones(context: Context) -> Iterator[ParentResource]:
     return (container for container in context.cib.containers if container.kind == ResourceKind.CLONE)
 
 
@@ -52,7 +52,7 @@ def clone_order_without_interleave(context: Context) -> Iterator[Violation]:
             yield Violation(dependent.element, text)
 
 
-def _may_run_anywhere(context: Context, clone: Container) -> bool:
+def _may_run_anywhere(context: Context, clone: ParentResource) -> bool:
     """Return whether *clone* has no placement restrictions. Any rsc-pattern is assumed to match it."""
     cib = context.cib
     if "clone-max" in clone.meta or boolean(value(cib.properties, "symmetric-cluster")) is False:

@@ -112,7 +112,7 @@ def data_service_on_remote_node(context: Context) -> Iterator[Violation]:
     ):
         names = cib.constraint_names(resource.id)
         if any(edge.score >= INFINITY and edge.first in names for edge in cib.colocations):
-            continue  # The other resource decides where it runs.
+            continue  # The colocation decides where this resource runs.
         members = cib.primitive_ids(resource.top_level_id)
         permitted = set.intersection(*(set(permitted_nodes(cib, name)) for name in members))
         listed = re.split(r"[^\w.-]+", " ".join(pair.value for pair in resource.parameters.values()))

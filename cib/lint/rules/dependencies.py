@@ -9,7 +9,7 @@ from quorate.cib.lint.rules.operations import ADDRESS_AGENTS
 from quorate.cib.query.cluster import CibView, replicas
 from quorate.cib.query.constraints import Edge
 from quorate.cib.query.nvpairs import value
-from quorate.cib.query.resources import PROMOTED_ROLES, UNPROMOTED_ROLES, Container, Primitive, ResourceKind
+from quorate.cib.query.resources import PROMOTED_ROLES, UNPROMOTED_ROLES, ParentResource, Primitive, ResourceKind
 from quorate.cib.query.values import INFINITY, boolean, number
 
 _STORAGE_AGENTS = ("Filesystem", "LVM", "LVM-activate")
@@ -32,7 +32,7 @@ def promoted_colocation_without_order(context: Context) -> Iterator[Violation]:
         is_ordered = context.relations.is_ordered
         promotion = edge.then, "promote"
         action = edge.first, "promote" if edge.first_detail in PROMOTED_ROLES else "start"
-        # The opposite order is a decision: some services need their address before they are promoted.
+        # The opposite order is deliberate: some services need their address before they are promoted.
         if is_ordered(action, promotion):
             continue
         if is_ordered(promotion, action):
@@ -141,7 +141,7 @@ def clone_notify_missing(context: Context) -> Iterator[Violation]:
             yield Violation(clone.element, f"{clone.id} lacks notify=true, which {primitive.agent} relies on")
 
 
-def _needs_notifications(context: Context, primitive: Primitive, clone: Container) -> bool:
+def _needs_notifications(context: Context, primitive: Primitive, clone: ParentResource) -> bool:
     if primitive.type in _NEED_NOTIFY:
         return True
     # ocf:pacemaker:Stateful advertises notify only for testing.
@@ -161,7 +161,7 @@ def _mandatory_colocations(context: Context) -> list[Edge]:
     return [edge for edge in context.relations.colocations if edge.score >= INFINITY]
 
 
-def _instances(cib: CibView, clone: Container) -> int:
+def _instances(cib: CibView, clone: ParentResource) -> int:
     """Return the maximum number of instances. A configuration that lists no nodes is assumed to have two."""
     if clone.kind == ResourceKind.BUNDLE:
         return replicas(clone)

@@ -11,7 +11,7 @@ from quorate.cib.query.fence_targets import DeviceSettings, shared_targets
 from quorate.cib.query.fencing import Device
 
 _FENCER_PARAMETERS = ("priority", "provides", "stonith-timeout")
-"""Read by Pacemaker and not by the agent, like the ``pcmk_*`` parameters."""
+"""Pacemaker reads these parameters, like the ``pcmk_*`` parameters. The fence agent does not read them."""
 
 
 @rule(

@@ -298,7 +298,10 @@ def fencing_shares_power(context: Context) -> Iterator[Violation]:
 
 
 def _depends_on_bmc(cib: CibView, node: str) -> bool:
-    """Return whether every way to fence *node* includes a BMC. A level for a pattern or attribute counts for all."""
+    """Return whether every way to fence *node* includes a BMC.
+
+    A level for a pattern or an attribute is assumed to apply to every node.
+    """
     devices = [device for device in cib.devices if device.can_fence(node) is not False]
     bmcs = {device.id for device in devices if device.primitive.type.startswith(_BMC_AGENTS)}
     if levels := [level for level in cib.levels if level.target in (node, None)]:

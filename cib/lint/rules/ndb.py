@@ -14,7 +14,7 @@ _MATCHING = {
     "ndb-data": {"management_port": "port", "port": "data_port", "datadir": "data_datadir"},
     "ndb-sql": {"management_port": "port"},
 }
-"""For each agent, the parameter of ndb-mgmd that each of its own must equal."""
+"""For each agent, a map from its parameters to the parameters of ndb-mgmd that must have the same value."""
 
 
 def _resources(context: Context, agent: str) -> list[Primitive]:

@@ -11,7 +11,7 @@ from quorate.cib.formats.duration import canonical, milliseconds
 from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
 from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.query.nvpairs import value
-from quorate.cib.query.resources import DEFAULT_TIMEOUT, Operation, Primitive
+from quorate.cib.query.resources import DEFAULT_TIMEOUT, CibOperation, Primitive
 from quorate.cib.query.values import INFINITY, score
 
 ADDRESS_AGENTS = ("IPaddr2", "IPaddr", "IPv6addr", "IPsrcaddr", "VIPArip")
@@ -35,8 +35,11 @@ _DIAGNOSTIC_LEVEL = 20
 """Monitors at this OCF_CHECK_LEVEL or higher are diagnostics for the operator, not triggers for recovery."""
 
 
-def role_of(operation: Operation) -> str:
-    """Return the normalised role: ``promoted``, ``stopped``, ``started``, or ``unpromoted`` for any other or none."""
+def role_of(operation: CibOperation) -> str:
+    """Return the normalised role: ``promoted``, ``stopped`` or ``started``.
+
+    Any other role, or no role, gives ``unpromoted``.
+    """
     lower = operation.role.lower()
     if lower in _PROMOTED:
         return "promoted"
@@ -229,7 +232,8 @@ def on_fail_stop_ignored(context: Context) -> Iterator[Violation]:
 )
 def on_fail_ignored(context: Context) -> Iterator[Violation]:
     for primitive in context.cib.services:
-        # An alias reports a failed start through its next monitor, and must not be banned for it.
+        # A DNS alias reports a failed start through its next monitor, and must not be banned from the node for that
+        # failure.
         exempt = ("start", "stop") if primitive.agent == "ocf:quorate:dns-alias" else ("stop",)
         for operation in primitive.operations:
             if operation.on_fail == "ignore" and operation.name not in exempt and operation.enabled:

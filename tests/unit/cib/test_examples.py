@@ -20,8 +20,7 @@ def test_lints_and_renders_without_warnings(example: Path, tmp_path: Path) -> No
     assert code == 0, output
     topology = read_topology(example)
     warnings = (*topology.warnings, *render_to(topology, tmp_path)[0].warnings)
-    # Glance's own server has no TLS.
-    assert [each for each in warnings if not each.startswith("services.glance-api: its server speaks")] == []
+    assert not warnings
 
 
 @pytest.mark.slow

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.cib.canonical.key import Key, Part, Section
+from quorate.cib.canonical.key import Section, SettingKey, SettingKind
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.crmsh.render import render_crm
 from quorate.cib.generate.xml import render_cib
@@ -306,12 +306,12 @@ def test_xml_and_crmsh_text_of_a_topology_are_equivalent() -> None:
 
 def test_settings_include_resources_parameters_and_constraints() -> None:
     settings = normalize(GENERATED).settings
-    assert settings[Key(Section.RESOURCE, "vip", Part.PARAMETER, "ip")] == "172.30.77.10"
-    assert settings[Key(Section.RESOURCE, "galera-clone", Part.OF)] == "galera"
-    assert settings[Key(Section.CONSTRAINT, "colocation vip with keystone-clone (score=INFINITY)")] == ""
-    assert settings[Key(Section.CONSTRAINT, "location vip on n1 (score=10)")] == ""
+    assert settings[SettingKey(Section.RESOURCE, "vip", SettingKind.PARAMETER, "ip")] == "172.30.77.10"
+    assert settings[SettingKey(Section.RESOURCE, "galera-clone", SettingKind.OF)] == "galera"
+    assert settings[SettingKey(Section.CONSTRAINT, "colocation vip with keystone-clone (score=INFINITY)")] == ""
+    assert settings[SettingKey(Section.CONSTRAINT, "location vip on n1 (score=10)")] == ""
     assert (
-        normalize(GENERATED).constraint_ids[Key(Section.CONSTRAINT, "location vip on n1 (score=10)")]
+        normalize(GENERATED).constraint_ids[SettingKey(Section.CONSTRAINT, "location vip on n1 (score=10)")]
         == "vip-prefers-n1"
     )
 

@@ -1,6 +1,6 @@
 """Converting third-party CIBs to crmsh text, and back with the real crmsh, does not change what the scheduler does.
 
-The CIBs are a sample of Pacemaker's scheduler regression tests. ``make soak PARTS=corpus`` uses them all.
+The CIBs are a sample of Pacemaker's scheduler regression tests. ``make stage STAGE=corpus`` uses them all.
 """
 
 from __future__ import annotations

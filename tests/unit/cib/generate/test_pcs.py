@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cib.canonical.key import Key, Part, Section
+from quorate.cib.canonical.key import Section, SettingKey, SettingKind
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.generate.pcs import render_pcs
 from quorate.cib.generate.xml import render_cib
@@ -93,8 +93,8 @@ def cluster_in_use(directory: Path) -> Path:
 def assert_updated(cib: str) -> None:
     assert STANDBY in "".join(line.strip() for line in cib.splitlines())
     settings = normalize(cib).settings
-    assert Key(Section.RESOURCE, "keystone") in settings
-    assert Key(Section.RESOURCE, "galera", Part.PARAMETER, "suspect_timeout") in settings
+    assert SettingKey(Section.RESOURCE, "keystone") in settings
+    assert SettingKey(Section.RESOURCE, "galera", SettingKind.PARAMETER, "suspect_timeout") in settings
 
 
 def test_update_as_xml_is_the_whole_cib(tmp_path: Path) -> None:

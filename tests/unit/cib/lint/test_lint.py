@@ -11,7 +11,7 @@ from click.testing import CliRunner, Result
 from quorate.admin.workstation.nodeconfig import lint_rules
 from quorate.cib.formats.duration import milliseconds
 from quorate.cib.lint.graph import cycles
-from quorate.cib.lint.rule import Severity
+from quorate.cib.lint.rule import LintSeverity
 from quorate.cib.lint.rules import BY_ID, RULES
 from quorate.cib.lint.run import lint, select_rules
 from quorate.cib.pacemaker.agent_metadata import InstalledCatalogue
@@ -87,7 +87,10 @@ def test_rule_selection() -> None:
     assert select_rules() == list(RULES)
     assert [rule.id for rule in select_rules(only=["fencing-off"])] == ["fencing-off"]
     assert BY_ID["fencing-off"] not in select_rules(ignore=["fencing-off"])
-    assert {rule.severity for rule in select_rules(min_severity=Severity.WARNING)} == {Severity.WARNING, Severity.ERROR}
+    assert {rule.severity for rule in select_rules(min_severity=LintSeverity.WARNING)} == {
+        LintSeverity.WARNING,
+        LintSeverity.ERROR,
+    }
     with pytest.raises(Problem, match="unknown rule 'fencing-of'; did you mean 'fencing-off'"):
         select_rules(only=["fencing-of"])
 

@@ -10,7 +10,7 @@ from lxml import etree
 from quorate.cib.lint.check import COLD_START, check_change
 from quorate.cib.lint.report import as_markdown
 from quorate.cib.lint.rules import BY_ID, RULES, THEMES
-from quorate.cib.lint.run import Finding, lint
+from quorate.cib.lint.run import LintFinding, lint
 from quorate.cib.pacemaker.agent_metadata import BuiltinCatalogue, Metadata, parse_metadata
 from quorate.cib.sources.document import parse_document
 from tests.support.cib.lint_cases import ADDRESS, FENCE, N3, PAIRS, A, B, xml
@@ -44,7 +44,7 @@ class FakeCatalogue(BuiltinCatalogue):
         return parse_metadata(etree.fromstring(text))
 
 
-def run_rules(text: str, *rules: str) -> list[Finding]:
+def run_rules(text: str, *rules: str) -> list[LintFinding]:
     return lint(parse_document(text, "cib"), [BY_ID[name] for name in rules] or RULES, FakeCatalogue())
 
 

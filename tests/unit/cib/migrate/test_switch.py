@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from quorate.cib.migrate.switch import _has_runnable_actions
+from quorate.cib.migrate.switch import has_runnable_actions
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.scheduler.runner import parse
 
@@ -13,10 +13,10 @@ RECORDED = (Path(__file__).parent / "degraded-in-maintenance.xml").read_text()
 
 
 def test_does_not_wait_for_the_cancellation_of_a_degraded_monitor() -> None:
-    assert not _has_runnable_actions(read_cib(parse(RECORDED)))
+    assert not has_runnable_actions(read_cib(parse(RECORDED)))
 
 
 def test_waits_for_the_cancellation_of_any_other_monitor() -> None:
-    assert _has_runnable_actions(
+    assert has_runnable_actions(
         read_cib(parse(RECORDED.replace('rc-code="190"', 'rc-code="0"').replace("0:190", "0:0")))
     )

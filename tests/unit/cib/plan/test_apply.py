@@ -18,8 +18,8 @@ from quorate.cib.plan.apply import apply, roll_back
 from quorate.cib.plan.errors import RolledBack, StalePlan
 from quorate.cib.plan.history_workarounds import resources_with_probe_records
 from quorate.cib.plan.merge import digest, merge_configuration, merged_schema, version
-from quorate.cib.plan.plan import Plan, load, make_plan, save
-from quorate.cib.plan.predict import Instance, predict
+from quorate.cib.plan.plan import CibPlan, load, make_plan, save
+from quorate.cib.plan.predict import PredictedInstance, predict
 from quorate.cib.plan.push import patch
 from quorate.cib.scheduler.runner import op_will_fail, parse, simulate
 from quorate.lib.cluster.remote import Unreachable
@@ -48,7 +48,7 @@ def current(settled_cib: str) -> etree._Element:
 
 
 @pytest.fixture(scope="module")
-def move(current: etree._Element) -> Plan:
+def move(current: etree._Element) -> CibPlan:
     """A plan that bans d from its current node and changes its parameter."""
     return make_plan(current, parse(changed(BAN, PARAMETER)))
 
@@ -58,7 +58,7 @@ def cluster(settled_cib: str, tmp_path: Path) -> FakeCluster:
     return FakeCluster(settled_cib, tmp_path)
 
 
-def actions(plan: Plan) -> list[str]:
+def actions(plan: CibPlan) -> list[str]:
     return [str(effect) for effect in plan.prediction.effects]
 
 
@@ -112,11 +112,11 @@ def test_digest_ignores_status_and_whitespace(current: etree._Element) -> None:
 # -- prediction --------------------------------------------------------------------------------------------------
 
 
-def test_move_is_predicted_once(move: Plan) -> None:
+def test_move_is_predicted_once(move: CibPlan) -> None:
     assert actions(move) == ["move d from n1 to n2"]
     assert [risk.code for risk in move.prediction.effects and move.risks] == ["restart-only"]
-    assert Instance("d", "n2", "Started") in move.prediction.after
-    assert Instance("d", "n1", "Started") in move.prediction.before
+    assert PredictedInstance("d", "n2", "Started") in move.prediction.after
+    assert PredictedInstance("d", "n1", "Started") in move.prediction.before
 
 
 def test_interval_change_only_reschedules_the_monitor(current: etree._Element) -> None:
@@ -219,7 +219,7 @@ def test_prediction_settles_with_old_failure(current: etree._Element, interval: 
 
 @pytest.mark.parametrize("result", ["190", ""])
 def test_a_degraded_first_monitor_is_not_waited_for(
-    move: Plan, cluster: FakeCluster, tmp_path: Path, result: str
+    move: CibPlan, cluster: FakeCluster, tmp_path: Path, result: str
 ) -> None:
     """As observed on a real cluster, the monitor stays pending and only the last-failure entry has its result."""
 
@@ -294,7 +294,7 @@ def test_promotion_of_new_instances_is_marked_as_assumed(current: etree._Element
 # -- plan files --------------------------------------------------------------------------------------------------
 
 
-def test_plan_file_round_trips_with_mode_0600(move: Plan, tmp_path: Path) -> None:
+def test_plan_file_round_trips_with_mode_0600(move: CibPlan, tmp_path: Path) -> None:
     file = tmp_path / "x.plan"
     save(move, str(file))
     assert stat.S_IMODE(file.stat().st_mode) == 0o600
@@ -326,7 +326,7 @@ def test_invalid_plan_file_is_rejected(text: str, message: str, tmp_path: Path) 
 # -- apply -------------------------------------------------------------------------------------------------------
 
 
-def test_apply_loads_the_plan_and_writes_a_backup(move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
+def test_apply_loads_the_plan_and_writes_a_backup(move: CibPlan, cluster: FakeCluster, tmp_path: Path) -> None:
     before = cluster.file.read_text()
     outcome = apply(move, cluster, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
     assert outcome.differences == ()
@@ -344,7 +344,7 @@ def test_empty_plan_changes_nothing(current: etree._Element, cluster: FakeCluste
 
 
 @pytest.mark.parametrize("when", ["before", "during load"])
-def test_stale_plan_is_rejected(when: str, move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
+def test_stale_plan_is_rejected(when: str, move: CibPlan, cluster: FakeCluster, tmp_path: Path) -> None:
     if when == "before":
         cluster.bump_epoch()
     else:
@@ -355,14 +355,14 @@ def test_stale_plan_is_rejected(when: str, move: Plan, cluster: FakeCluster, tmp
     assert normalize(cluster.root) == normalize(SMALL)
 
 
-def test_status_updates_do_not_invalidate_the_plan(move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
+def test_status_updates_do_not_invalidate_the_plan(move: CibPlan, cluster: FakeCluster, tmp_path: Path) -> None:
     root = cluster.root
     root.set("num_updates", "99")
     cluster.file.write_text(etree.tostring(root, encoding="unicode"))
     assert apply(move, cluster, timeout=fake_timeout(), backup_dir=tmp_path).differences == ()
 
 
-def test_different_digest_or_cluster_name_is_rejected(move: Plan, settled_cib: str, tmp_path: Path) -> None:
+def test_different_digest_or_cluster_name_is_rejected(move: CibPlan, settled_cib: str, tmp_path: Path) -> None:
     other = FakeCluster(settled_cib.replace('value="one"', 'value="else"', 1), tmp_path)
     with pytest.raises(StalePlan, match="the epoch is the same"):
         apply(move, other, timeout=fake_timeout(), backup_dir=tmp_path)
@@ -372,7 +372,7 @@ def test_different_digest_or_cluster_name_is_rejected(move: Plan, settled_cib: s
     assert raised.value.exit_code == 2
 
 
-def test_a_refused_load_changes_nothing(move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
+def test_a_refused_load_changes_nothing(move: CibPlan, cluster: FakeCluster, tmp_path: Path) -> None:
     cluster.load_error = Result(78, "", "Update does not conform to the configured schema")
     with pytest.raises(Failed, match=r"nothing was changed: .* Update does not conform"):
         apply(move, cluster, rollback=True, timeout=fake_timeout(), backup_dir=tmp_path)
@@ -396,7 +396,7 @@ class LostReplyCluster(FakeCluster):
 
 
 @pytest.mark.parametrize("fail_query", [False, True])
-def test_apply_tolerates_a_lost_reply(fail_query: bool, move: Plan, settled_cib: str, tmp_path: Path) -> None:
+def test_apply_tolerates_a_lost_reply(fail_query: bool, move: CibPlan, settled_cib: str, tmp_path: Path) -> None:
     cluster = LostReplyCluster(settled_cib, tmp_path)
     cluster.fail_query = fail_query
     outcome = apply(move, cluster, rollback=True, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
@@ -406,7 +406,7 @@ def test_apply_tolerates_a_lost_reply(fail_query: bool, move: Plan, settled_cib:
 
 @pytest.mark.parametrize("arrived", [True, False])
 def test_a_load_that_loses_its_connection_is_checked_and_not_repeated(
-    arrived: bool, move: Plan, cluster: FakeCluster, tmp_path: Path
+    arrived: bool, move: CibPlan, cluster: FakeCluster, tmp_path: Path
 ) -> None:
     def lose(call: Call) -> Unreachable:
         if arrived:
@@ -426,7 +426,7 @@ def test_a_load_that_loses_its_connection_is_checked_and_not_repeated(
 
 
 def test_missing_local_tools_are_found_before_any_change(
-    move: Plan, cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch
+    move: CibPlan, cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("PATH", "/nonexistent")
     with pytest.raises(Unavailable, match="this machine needs crm_diff and crm_simulate"):
@@ -434,7 +434,7 @@ def test_missing_local_tools_are_found_before_any_change(
     assert cluster.commands == []
 
 
-def test_apply_upgrades_the_schema(move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
+def test_apply_upgrades_the_schema(move: CibPlan, cluster: FakeCluster, tmp_path: Path) -> None:
     apply(replace(move, schema="pacemaker-3.9"), cluster, timeout=fake_timeout(), backup_dir=tmp_path)
     assert cluster.root.get("validate-with") == "pacemaker-3.9"
 
@@ -458,20 +458,20 @@ def failing(settled_cib: str, directory: Path) -> FakeCluster:
 
 
 @pytest.fixture(scope="module")
-def addition(current: etree._Element) -> Plan:
+def addition(current: etree._Element) -> CibPlan:
     """A plan that adds e. If its start fails, it stays failed on that node instead of moving."""
     start = '<operations><op id="e-start" name="start" interval="0" on-fail="block"/></operations>'
     return make_plan(current, parse(changed((NEW[0], NEW[1].replace("/>", f">{start}</primitive>")))))
 
 
-def test_deviation_from_the_plan_is_reported(addition: Plan, settled_cib: str, tmp_path: Path) -> None:
+def test_deviation_from_the_plan_is_reported(addition: CibPlan, settled_cib: str, tmp_path: Path) -> None:
     node = addition.prediction.effects[0].node
     outcome = apply(addition, failing(settled_cib, tmp_path), timeout=fake_timeout(), backup_dir=tmp_path)
     assert outcome.differences == (f"e on {node} has failed",)
     assert outcome.backup is not None
 
 
-def test_failure_is_rolled_back_on_request(addition: Plan, settled_cib: str, tmp_path: Path) -> None:
+def test_failure_is_rolled_back_on_request(addition: CibPlan, settled_cib: str, tmp_path: Path) -> None:
     cluster = failing(settled_cib, tmp_path)
     with pytest.raises(RolledBack, match=r"e on n\d has failed; rolled back") as raised:
         apply(addition, cluster, rollback=True, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
@@ -497,7 +497,7 @@ class ConcurrentlyEditedCluster(FakeCluster):
         return super().answer(argv, stdin)
 
 
-def test_concurrent_change_prevents_rollback(move: Plan, settled_cib: str, tmp_path: Path) -> None:
+def test_concurrent_change_prevents_rollback(move: CibPlan, settled_cib: str, tmp_path: Path) -> None:
     cluster = ConcurrentlyEditedCluster(settled_cib, tmp_path)
     with pytest.raises(Failed, match=r"not rolled back, because another client .*CIB backup: .*Z\.xml"):
         apply(move, cluster, rollback=True, timeout=fake_timeout(), backup_dir=tmp_path / "backups")
@@ -526,14 +526,14 @@ def test_probe_record_does_not_count_as_an_earlier_failure(current: etree._Eleme
     assert ("crm_resource", "--cleanup", "--resource", "d") in cluster.commands
 
 
-def test_apply_times_out_if_the_cluster_does_not_settle(move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
+def test_apply_times_out_if_the_cluster_does_not_settle(move: CibPlan, cluster: FakeCluster, tmp_path: Path) -> None:
     cluster.never_settles = True
     outcome = apply(move, cluster, timeout=fake_timeout(7), backup_dir=tmp_path)
     assert outcome.differences[0] == "the cluster did not settle within 7 s (Pending actions: start of d)"
     assert outcome.seconds == pytest.approx(7)
 
 
-def test_failed_rollback_names_the_backup(move: Plan, cluster: FakeCluster, tmp_path: Path) -> None:
+def test_failed_rollback_names_the_backup(move: CibPlan, cluster: FakeCluster, tmp_path: Path) -> None:
     cluster.never_settles = True
     with pytest.raises(
         Failed, match=r"restored the configuration from .*Z\.xml, but verification failed: the cluster did not settle"
@@ -541,7 +541,7 @@ def test_failed_rollback_names_the_backup(move: Plan, cluster: FakeCluster, tmp_
         apply(move, cluster, rollback=True, timeout=fake_timeout(7), backup_dir=tmp_path)
 
 
-def test_rollback_restores_a_backup(move: Plan, cluster: FakeCluster, settled_cib: str, tmp_path: Path) -> None:
+def test_rollback_restores_a_backup(move: CibPlan, cluster: FakeCluster, settled_cib: str, tmp_path: Path) -> None:
     apply(move, cluster, timeout=fake_timeout(), backup_dir=tmp_path)
     outcome = roll_back(settled_cib, cluster, timeout=fake_timeout(), backup_dir=tmp_path / "again")
     assert outcome.differences == ()
@@ -571,7 +571,7 @@ def test_v1_patch_format_is_rejected(current: etree._Element) -> None:
         patch(old, merge_configuration(old, parse(changed(PARAMETER))))
 
 
-def test_json_omits_the_configuration_by_default(move: Plan) -> None:
+def test_json_omits_the_configuration_by_default(move: CibPlan) -> None:
     data = json.loads(json.dumps(move.as_json(include_configuration=True)))
     assert data.pop("configuration") == move.configuration
     assert data.pop("schema") == "pacemaker-3.7"

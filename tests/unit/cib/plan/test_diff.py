@@ -8,7 +8,7 @@ import pytest
 
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.plan.diff import ADDED, CHANGED, REMOVED, Change, Side, annotate_leftovers, differences
-from quorate.cib.plan.predict import Effect, Instance, Prediction
+from quorate.cib.plan.predict import PredictedAction, PredictedInstance, Prediction
 from quorate.cib.plan.reloading import annotate_reloadable, builtin_reloadable_parameters, read_reloadable_parameters
 from quorate.cib.plan.risk import risks
 from quorate.lib.cluster.gateway import Gateway
@@ -208,11 +208,15 @@ def test_parameter_change_notes_whether_it_is_reloadable(parameters: set[str] | 
 # -- risks -----------------------------------------------------------------------------------------------------
 
 NODES = ("n1", "n2", "n3")
-WEB = tuple(Instance("web", node, "Started") for node in NODES)
+WEB = tuple(PredictedInstance("web", node, "Started") for node in NODES)
 
 
 def codes(
-    old: str, new: str, *effects: Effect, before: tuple[Instance, ...] = WEB, after: tuple[Instance, ...] = WEB
+    old: str,
+    new: str,
+    *effects: PredictedAction,
+    before: tuple[PredictedInstance, ...] = WEB,
+    after: tuple[PredictedInstance, ...] = WEB,
 ) -> list[str]:
     first = normalize(old)
     then = normalize(new)
@@ -221,21 +225,21 @@ def codes(
 
 
 def test_outage_risk_requires_all_instances_to_be_interrupted() -> None:
-    at_once = tuple(Effect("restart", "web", node) for node in NODES)
+    at_once = tuple(PredictedAction("restart", "web", node) for node in NODES)
     assert codes(SMALL, SMALL, *at_once) == ["restart-all"]
     assert codes(SMALL, SMALL, *at_once[:2]) == []
-    assert codes(SMALL, SMALL, *at_once[:2], Effect("stop", "web", "n3"), after=WEB[:2]) == ["restart-all"]
-    assert codes(SMALL, SMALL, *(Effect("restart", "web", node, already_pending=True) for node in NODES)) == []
-    alone = (Instance("d", "n1", "Started"),)
-    assert codes(SMALL, SMALL, Effect("move", "d", "n1", "n2"), before=alone, after=alone) == ["restart-only"]
+    assert codes(SMALL, SMALL, *at_once[:2], PredictedAction("stop", "web", "n3"), after=WEB[:2]) == ["restart-all"]
+    assert codes(SMALL, SMALL, *(PredictedAction("restart", "web", node, already_pending=True) for node in NODES)) == []
+    alone = (PredictedInstance("d", "n1", "Started"),)
+    assert codes(SMALL, SMALL, PredictedAction("move", "d", "n1", "n2"), before=alone, after=alone) == ["restart-only"]
 
 
 def test_fencing_last_instance_and_blocked_risks() -> None:
-    assert codes(SMALL, SMALL, Effect("fence", "", "n1")) == ["fencing"]
-    stops = tuple(Effect("stop", "web", node) for node in NODES)
+    assert codes(SMALL, SMALL, PredictedAction("fence", "", "n1")) == ["fencing"]
+    stops = tuple(PredictedAction("stop", "web", node) for node in NODES)
     assert codes(SMALL, SMALL, *stops, after=()) == ["last-instance"]
     assert codes(SMALL, SMALL, *stops[:2], after=WEB[2:]) == []
-    assert codes(SMALL, SMALL, Effect("stop", "web", "n1", blocked=True)) == ["blocked"]
+    assert codes(SMALL, SMALL, PredictedAction("stop", "web", "n1", blocked=True)) == ["blocked"]
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.cib.canonical.key import Key, Part, Section
+from quorate.cib.canonical.key import Section, SettingKey, SettingKind
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.plan.crmsh_update import render_update
 from quorate.cib.plan.update import Update, update
@@ -27,13 +27,13 @@ def updated(cluster: str, stated: str = TOPOLOGY) -> Update:
     return result
 
 
-def settings(cluster: str, stated: str = TOPOLOGY) -> dict[Key, str]:
+def settings(cluster: str, stated: str = TOPOLOGY) -> dict[SettingKey, str]:
     return dict(normalize(updated(cluster, stated).cib).settings)
 
 
 def test_only_a_stated_value_replaces_the_operators() -> None:
     cluster = "property no-quorum-policy=freeze\nrsc_defaults other: resource-stickiness=7"
-    keys = Key(Section.PROPERTY, "no-quorum-policy"), Key(Section.RESOURCE_DEFAULT, "resource-stickiness")
+    keys = SettingKey(Section.PROPERTY, "no-quorum-policy"), SettingKey(Section.RESOURCE_DEFAULT, "resource-stickiness")
     assert list(map(settings(cluster).get, keys)) == ["freeze", "7"]
     stated = "cluster: {options: {no-quorum-policy: stop}, resource-defaults: {resource-stickiness: 100}}"
     assert list(map(settings(cluster, TOPOLOGY + stated).get, keys)) == [None, "100"]
@@ -53,15 +53,15 @@ def test_a_node_id_is_never_guessed() -> None:
 
 def test_the_definition_is_replaced_and_other_meta_attributes_stay() -> None:
     after = settings(f"{KEYSTONE} params port=1\nclone keystone-clone keystone meta clone-max=1 priority=3")
-    assert Key(Section.RESOURCE, "keystone", Part.PARAMETER, "port") not in after
-    assert Key(Section.RESOURCE, "keystone-clone", Part.META, "clone-max") not in after
-    assert after[Key(Section.RESOURCE, "keystone-clone", Part.META, "priority")] == "3"
+    assert SettingKey(Section.RESOURCE, "keystone", SettingKind.PARAMETER, "port") not in after
+    assert SettingKey(Section.RESOURCE, "keystone-clone", SettingKind.META, "clone-max") not in after
+    assert after[SettingKey(Section.RESOURCE, "keystone-clone", SettingKind.META, "priority")] == "3"
 
 
 def test_a_shared_set_is_not_changed() -> None:
     cluster = "primitive a Dummy meta $id=shared priority=1\nprimitive b Dummy meta $id-ref=shared"
     after = settings(cluster, "primitive b Dummy meta priority=2")
-    assert [after[Key(Section.RESOURCE, name, Part.META, "priority")] for name in "ab"] == ["1", "2"]
+    assert [after[SettingKey(Section.RESOURCE, name, SettingKind.META, "priority")] for name in "ab"] == ["1", "2"]
 
 
 @pytest.mark.parametrize(
@@ -70,7 +70,7 @@ def test_a_shared_set_is_not_changed() -> None:
 def test_other_group_members_stay(stated: str, expected: str) -> None:
     primitives = "primitive a Dummy\nprimitive b Dummy\n"
     after = settings(f"{primitives}primitive x Dummy\ngroup g a x b", primitives + stated)
-    assert after[Key(Section.RESOURCE, "g", Part.MEMBERS)] == expected
+    assert after[SettingKey(Section.RESOURCE, "g", SettingKind.MEMBERS)] == expected
 
 
 def test_an_equivalent_constraint_is_not_added() -> None:

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from quorate.cib.prove import html, report
-from quorate.cib.prove.engine import Options, prove
+from quorate.cib.prove.engine import ProofOptions, prove
 from quorate.cib.prove.invariants import Invariants
 from quorate.cib.sources.document import load_document
 from quorate.lib.errors import Problem
@@ -30,7 +30,7 @@ def test_most_corpus_cibs_can_be_simulated(portion: int) -> None:
 def summarize(path: Path) -> tuple[bool, str]:
     """Return whether any case of the CIB in *path* was simulated, and the summary or error message."""
     try:
-        options = Options(depth=1, samples=1, limit=LIMIT, jobs=1)
+        options = ProofOptions(depth=1, samples=1, limit=LIMIT, jobs=1)
         proof = prove(load_document(str(path)).root, Invariants(), options, name=path.name)
     except Problem as problem:
         return False, f"{path.name}: {problem}"

@@ -13,12 +13,15 @@ from click.testing import CliRunner
 from lxml import etree
 
 from quorate.cib.generate.xml import render_cib
-from quorate.cib.prove import engine, report, symmetry
-from quorate.cib.prove.cases import Case, FailedStart, Failure, NodeLoss, Split
-from quorate.cib.prove.engine import Options, predict_event, prove
+from quorate.cib.prove import report, symmetry
+from quorate.cib.prove.cases import Case, FailedStart, MonitorFailure, NodeLoss, Split
+from quorate.cib.prove.counterexamples import counterexamples
+from quorate.cib.prove.engine import ProofOptions, predict_event, prove
+from quorate.cib.prove.explain import Explainer
 from quorate.cib.prove.html import render_html
 from quorate.cib.prove.invariants import NAMES, Invariants, from_topology
 from quorate.cib.prove.proof import Proof
+from quorate.cib.prove.simulator import NOW, SimulatedCluster
 from quorate.cib.query.cluster import read_cib
 from quorate.cib.scheduler.runner import steady_state
 from quorate.cib.topology.build import build
@@ -28,7 +31,7 @@ from quorate.lib.errors import Problem
 from tests.support.cib.topologies import LAB, VIP
 
 NODES = ("n1", "n2", "n3")
-GALERA_FAILS = Failure("galera", "n1", 10000)
+GALERA_FAILS = MonitorFailure("galera", "n1", 10000)
 
 
 def cib_of(text: str, *services: str) -> str:
@@ -43,7 +46,7 @@ def small() -> str:
 
 @pytest.fixture(scope="module")
 def proof(small: str) -> Proof:
-    return prove(parse(small), Invariants(), Options(samples=2), name="small")
+    return prove(parse(small), Invariants(), ProofOptions(samples=2), name="small")
 
 
 def parse(xml: str) -> etree._Element:
@@ -52,7 +55,7 @@ def parse(xml: str) -> etree._Element:
 
 def violations(xml: str, only: str, invariants: Invariants | None = None) -> dict[str, str]:
     """Return the counterexample text for each violated invariant, for the cases that match *only*."""
-    found = prove(parse(xml), invariants or Invariants(), Options(samples=0, only=only, jobs=1))
+    found = prove(parse(xml), invariants or Invariants(), ProofOptions(samples=0, only=only, jobs=1))
     return {
         example.violation.invariant: " | ".join(
             [example.violation.message, str(example.case), *example.causes, *example.scores]
@@ -99,11 +102,13 @@ def test_interchangeable_nodes_are_simulated_once(proof: Proof) -> None:
 def test_the_lab_is_proven(name: str) -> None:
     """Covers node losses and monitor failures. `make prove` also checks splits, failed starts and sequences."""
     root = parse(render_cib(build(read_topology(Path("lab", name)))))
-    losses = prove(root, Invariants(), Options(depth=1, only="loss of *", samples=0))
-    failures = prove(root, Invariants(), Options(depth=1, only="failure of *on n2", samples=0))
+    losses = prove(root, Invariants(), ProofOptions(depth=1, only="loss of *", samples=0))
+    failures = prove(root, Invariants(), ProofOptions(depth=1, only="failure of *on n2", samples=0))
     assert [example.violation for example in (*losses.counterexamples, *failures.counterexamples)] == []
     assert {result.verdict for result in (*losses.results, *failures.results)} == {"valid"}
-    failed = {event.instance for each in failures.results for event in each.case.events if isinstance(event, Failure)}
+    failed = {
+        event.instance for each in failures.results for event in each.case.events if isinstance(event, MonitorFailure)
+    }
     assert failed >= {"galera", "rabbitmq", "haproxy", "keystone", "nova-api", "dashboard"}
 
 
@@ -205,7 +210,7 @@ def test_vip_may_follow_its_failed_primary(small: str) -> None:
 
 def test_leftover_move_causes_failback(small: str) -> None:
     faulty = small.replace('node="n1" score="10"', 'node="n1" score="1000"').replace("vip-prefers-n1", "cli-prefer-vip")
-    found = prove(parse(faulty), Invariants(), Options(samples=0, only="loss of n1", depth=1))
+    found = prove(parse(faulty), Invariants(), ProofOptions(samples=0, only="loss of n1", depth=1))
     (example,) = found.counterexamples
     assert example.healing
     assert re.search("move vip from n[23] to n1", example.violation.message)
@@ -217,17 +222,21 @@ def test_disabled_invariant_is_not_checked(small: str) -> None:
 
 
 def test_baseline_violation_has_no_case(small: str) -> None:
-    found = prove(parse(small), Invariants(active=2), Options(samples=0, only="loss of n2"))
+    found = prove(parse(small), Invariants(active=2), ProofOptions(samples=0, only="loss of n2"))
     assert [(example.violation.subject, example.case) for example in found.counterexamples] == [("vip", None)]
 
 
-def test_counterexample_is_minimized(small: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_counterexample_is_minimized(small: str) -> None:
     # Only the Galera failure is needed to reproduce the violation.
-    events = (Failure("keystone", "n2", 10000), GALERA_FAILS, Failure("keystone", "n3", 10000))
-    monkeypatch.setattr(engine._Prover, "_sample", lambda self, number: engine._Prover.run(self, Case(events), 1))
-    monkeypatch.setattr(engine._Prover, "_cases", lambda self, found: ([], []))
-    found = prove(parse(not_interleaved(small)), Invariants(), Options(samples=1))
-    assert [example.case for example in found.counterexamples] == [Case((GALERA_FAILS,))]
+    events = (MonitorFailure("keystone", "n2", 10000), GALERA_FAILS, MonitorFailure("keystone", "n3", 10000))
+    root = parse(not_interleaved(small))
+    cib = read_cib(root, NOW)
+    baseline = steady_state(root)
+    options = ProofOptions()
+    start = SimulatedCluster(baseline, baseline.after)
+    explainer = Explainer(cib, Invariants(), start, options.timeout, options.time_limit)
+    found = counterexamples([predict_event(root, events)], (), lambda case: predict_event(root, case.events), explainer)
+    assert [example.case for example in found] == [Case((GALERA_FAILS,))]
 
 
 # -- symmetry --
@@ -241,8 +250,8 @@ NOT_INTERLEAVED = not_interleaved(cib_of(LAB, "galera", "keystone"))
 def test_symmetry_reduction_preserves_results(xml: str, only: str) -> None:
     """Each skipped case has the same verdict and violations as its representative."""
     root = parse(xml)
-    reduced = prove(root, Invariants(), Options(samples=0, only=only))
-    full = prove(root, Invariants(), Options(samples=0, only=only, symmetry=False))
+    reduced = prove(root, Invariants(), ProofOptions(samples=0, only=only))
+    full = prove(root, Invariants(), ProofOptions(samples=0, only=only, symmetry=False))
     assert reduced.covered == full.covered == full.selected
     assert reduced.selected < full.selected
 
@@ -325,7 +334,7 @@ def test_even_split_setting_decides_quorum() -> None:
 
 
 def test_limits_give_unknown_verdicts(small: str) -> None:
-    found = prove(parse(small), Invariants(), Options(samples=0, depth=1, limit=4, jobs=1))
+    found = prove(parse(small), Invariants(), ProofOptions(samples=0, depth=1, limit=4, jobs=1))
     assert found.tally("unknown") > 0
     assert any("the limit of 4 simulations is reached" in line for line in found.unknown)
     assert found.simulations <= 8
@@ -380,7 +389,7 @@ def test_html_report_is_self_contained_and_escaped(proof: Proof, small: str) -> 
     assert not re.search(r"(src|href)=", text)
     assert text.count("<tr>") == proof.selected + 1
     found = prove(
-        parse(not_interleaved(small)), Invariants(), Options(samples=0, only="failure of galera on n1"), name="<x>"
+        parse(not_interleaved(small)), Invariants(), ProofOptions(samples=0, only="failure of galera on n1"), name="<x>"
     )
     faulty = render_html(found)
     assert "&lt;x&gt;: invariants violated" in faulty

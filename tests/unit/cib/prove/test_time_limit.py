@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from quorate.cib.prove.engine import Options, prove
+from quorate.cib.prove.engine import ProofOptions, prove
 from quorate.cib.prove.invariants import Invariants
 from quorate.cib.scheduler import time_limit
 from quorate.cib.scheduler.runner import parse
@@ -39,7 +39,7 @@ def test_cases_after_the_limit_are_unknown_and_take_one_line(monkeypatch: pytest
 
     # The gaps are listed between the simulation without faults and the first case.
     monkeypatch.setattr("quorate.cib.prove.engine.coverage_gaps", expire)
-    proof = prove(parse(cib()), Invariants(), Options(samples=2, time_limit=simulate_until))
+    proof = prove(parse(cib()), Invariants(), ProofOptions(samples=2, time_limit=simulate_until))
     assert proof.verdict == "unknown"
     assert proof.simulations == 0
     assert proof.tally("unknown") == len(proof.results) > 1

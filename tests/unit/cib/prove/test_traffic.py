@@ -6,7 +6,7 @@ import pytest
 from lxml import etree
 
 from quorate.cib.generate.xml import render_cib
-from quorate.cib.prove.engine import Options, prove
+from quorate.cib.prove.engine import ProofOptions, prove
 from quorate.cib.prove.invariants import TRAFFIC, Invariants
 from quorate.cib.prove.proof import Proof
 from quorate.cib.scheduler.graph import TransitionGraph
@@ -38,7 +38,7 @@ def with_an_address_that_requires_fencing() -> etree._Element:
 
 
 def prove_losses(cib: etree._Element, only: str = "loss of *") -> Proof:
-    return prove(cib, Invariants(), Options(depth=1, only=only, jobs=1))
+    return prove(cib, Invariants(), ProofOptions(depth=1, only=only, jobs=1))
 
 
 @pytest.mark.parametrize("frontend", [VIRTUAL, ROUND_ROBIN], ids=["virtual-ip", "round-robin"])

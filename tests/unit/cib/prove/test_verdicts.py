@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from quorate.cib.prove.cases import FailedStart, Failure, NodeLoss
-from quorate.cib.prove.engine import Options, predict_event, prove
+from quorate.cib.prove.cases import FailedStart, MonitorFailure, NodeLoss
+from quorate.cib.prove.engine import ProofOptions, predict_event, prove
 from quorate.cib.prove.invariants import Invariants
 from quorate.cib.prove.proof import Proof
 from quorate.cib.scheduler.runner import node_fail, node_up, parse, settle, steady_state
@@ -43,7 +43,7 @@ def slow(*values: object) -> object:
 
 
 def proof_of(text: str, only: str) -> Proof:
-    return prove(document_of_text(text, "test").root, Invariants(), Options(only=only, samples=3, jobs=1))
+    return prove(document_of_text(text, "test").root, Invariants(), ProofOptions(only=only, samples=3, jobs=1))
 
 
 def command(*arguments: str) -> tuple[int, str]:
@@ -176,7 +176,7 @@ def test_fatal_start_failures_may_use_up_every_node() -> None:
     result = predict_event(root, [FailedStart("vip", node, 10_000) for node in "bca"])
     assert result.verdict == "valid"
     assert result.counts == {"vip": 0}
-    assert predict_event(root, [Failure("vip", "c", 10_000)]).verdict == "unknown"
+    assert predict_event(root, [MonitorFailure("vip", "c", 10_000)]).verdict == "unknown"
 
 
 def test_proof_starts_from_a_healthy_recorded_state() -> None:
@@ -258,7 +258,7 @@ def test_a_pending_demotion_in_the_recorded_state_gives_no_verdict() -> None:
     text = VIP + "primitive db ocf:pacemaker:Stateful\nclone db-clone db meta promotable=true\n"
     state = steady_state(document_of_text(text, "test").root)
     root = parse(state.after)
-    options = Options(only="loss of a", jobs=1)
+    options = ProofOptions(only="loss of a", jobs=1)
     assert prove(root, Invariants(), options).results
     unpromoted = next(each.node for each in state.active if each.role == "Unpromoted")
     set_transient_attribute(root, unpromoted, "master-db", "100000")

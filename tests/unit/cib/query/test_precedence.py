@@ -8,7 +8,7 @@ import pytest
 
 from quorate.cib.lint.run import lint
 from quorate.cib.plan.plan import make_plan
-from quorate.cib.prove.engine import Options, prove
+from quorate.cib.prove.engine import ProofOptions, prove
 from quorate.cib.prove.invariants import Invariants
 from quorate.cib.prove.proof import VALID
 from quorate.cib.query.cluster import read_cib
@@ -46,7 +46,7 @@ def test_lint_uses_the_effective_property(name: str, enabled: bool) -> None:
 
 @fencing_cases
 def test_prove_uses_the_effective_property(name: str, enabled: bool) -> None:
-    options = Options(only="loss of n3", symmetry=False)
+    options = ProofOptions(only="loss of n3", symmetry=False)
     assert prove(load(name).root, Invariants(), options).proven is enabled
     (example,) = prove(without_fence_device(name).root, Invariants(), options).counterexamples
     assert example.violation.message.endswith("no fencing device is configured" if enabled else "is false")
@@ -69,7 +69,7 @@ def test_lint_follows_referenced_operations() -> None:
 
 
 def test_prove_follows_referenced_operations() -> None:
-    proof = prove(load("idref.xml").root, Invariants(), Options(only="failure of b *"))
+    proof = prove(load("idref.xml").root, Invariants(), ProofOptions(only="failure of b *"))
     assert [result.verdict for result in proof.results] == [VALID]
 
 

@@ -8,7 +8,7 @@ import pytest
 from lxml import etree
 
 from quorate.cib.scheduler import runner
-from quorate.cib.scheduler.result import StepKind
+from quorate.cib.scheduler.result import ExecutedActionKind
 from quorate.cib.scheduler.runner import cold_start
 from quorate.cib.scheduler.synthetic_status import disable_migration_thresholds
 from quorate.cib.sources.document import document_of, document_of_text
@@ -54,7 +54,7 @@ resources: {{compute: {{agent: 'systemd:compute', clone: true, on: [compute]}}}}
 
     def counting(*arguments: object, **options: object) -> object:
         result = simulate(*arguments, **options)
-        steps.extend(step for step in result.steps if step.kind == StepKind.RESOURCE)
+        steps.extend(step for step in result.steps if step.kind == ExecutedActionKind.RESOURCE)
         return result
 
     monkeypatch.setattr(runner, "simulate", counting)

@@ -13,12 +13,12 @@ from lxml import etree
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.query.values import INFINITY
 from quorate.cib.scheduler.result import (
-    ActiveInstance,
-    NodeState,
+    ExecutedAction,
+    ExecutedActionKind,
     PlannedAction,
+    SimulatedInstance,
+    SimulatedNode,
     Simulation,
-    Step,
-    StepKind,
     parse_simulation,
 )
 from quorate.cib.scheduler.runner import (
@@ -109,24 +109,24 @@ def test_all_output_sections_are_parsed() -> None:
         PlannedAction("stop", "x", "x", "n3", reason="no quorum", blocked=True),
     )
     assert parsed.steps == (
-        Step(StepKind.FENCE, "reboot", "", "n2"),
-        Step(StepKind.FENCE, "on", "", "n1"),
-        Step(StepKind.PSEUDO, "db-clone_stop_0", "", ""),
-        Step(kind=StepKind.RESOURCE, task="monitor", resource="web", node="n1", interval=10000),
+        ExecutedAction(ExecutedActionKind.FENCE, "reboot", "", "n2"),
+        ExecutedAction(ExecutedActionKind.FENCE, "on", "", "n1"),
+        ExecutedAction(ExecutedActionKind.PSEUDO, "db-clone_stop_0", "", ""),
+        ExecutedAction(kind=ExecutedActionKind.RESOURCE, task="monitor", resource="web", node="n1", interval=10000),
     )
     assert parsed.fenced == {"n2"}
     flags = {"failed": True, "managed": False, "orphaned": True, "blocked": True}
     assert parsed.active == {
-        ActiveInstance(resource="vip", instance="vip", owner="vip", node="n1", role="Started", **flags),
-        ActiveInstance(resource="vip", instance="vip", owner="vip", node="n2", role="Started", **flags),
-        ActiveInstance(resource="db", instance="db:1", owner="db-clone", node="n1", role="Promoted"),
-        ActiveInstance(resource="web", instance="web", owner="g-clone", node="n3", role="Started"),
-        ActiveInstance(resource="in", instance="in", owner="b", node="b-0", role="Started"),
+        SimulatedInstance(resource="vip", instance="vip", owner="vip", node="n1", role="Started", **flags),
+        SimulatedInstance(resource="vip", instance="vip", owner="vip", node="n2", role="Started", **flags),
+        SimulatedInstance(resource="db", instance="db:1", owner="db-clone", node="n1", role="Promoted"),
+        SimulatedInstance(resource="web", instance="web", owner="g-clone", node="n3", role="Started"),
+        SimulatedInstance(resource="in", instance="in", owner="b", node="b-0", role="Started"),
     }
     assert parsed.nodes == (
-        NodeState("n1", online=True, standby=True),
-        NodeState("n2", online=False, unclean=True, maintenance=True),
-        NodeState("db-bundle-0", online=True, kind="remote", container="db-docker-0"),
+        SimulatedNode("n1", online=True, standby=True),
+        SimulatedNode("n2", online=False, unclean=True, maintenance=True),
+        SimulatedNode("db-bundle-0", online=True, kind="remote", container="db-docker-0"),
     )
     assert parsed.online == {"n1", "db-bundle-0"}
     assert parsed.offline == {"n2"}

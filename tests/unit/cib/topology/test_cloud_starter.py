@@ -30,7 +30,7 @@ def test_it_is_deployable_and_discovers_hypervisors(database: str, frontend: str
     assert bool(site.frontend.dns) == (frontend == "dns")
     assert not topology.config.settings
     warnings = (*topology.warnings, *preflight.advice(site), *render_to(topology, tmp_path)[0].warnings)
-    assert [warning.partition(":")[0] for warning in warnings] == ["services.glance-api"]
+    assert not warnings
     assert (tmp_path / "nodes" / PLAY).exists()
     assert (tmp_path / "nodes/await_discovery.py").exists()
     for node in topology.nodes:
