@@ -42,7 +42,8 @@ class Access:
             raise Unavailable(f"--lab needs the Python package {error.name}; install it, or use --host") from None
         if (saved := state.topology_file(self.lab)).exists():
             return DockerRemote(engine.connect(), layout_of(self.lab, read_topology(saved)))
-        # This explains why there is no such lab. It is slow to import.
+        # open_lab() raises an error that explains why the lab is missing. Its module is imported late, because the
+        # import is slow.
         from quorate.lab.docker.lab import open_lab  # noqa: PLC0415
 
         return open_lab(self.lab, engine.connect()).remote
@@ -57,7 +58,7 @@ class Access:
 
         Raises Problem if a cluster was named that no source uses: the operator would take the result for its state.
         """
-        # Commands such as status would otherwise load lxml and the generator.
+        # Imported late, because commands such as status would otherwise load lxml and the generator.
         from quorate.cib.sources.document import LIVE  # noqa: PLC0415
 
         if LIVE in sources:
@@ -68,7 +69,7 @@ class Access:
 
     def document(self, source: str) -> Document:
         """Read a command's only *source*: a topology, a CIB, ``-`` or ``live``."""
-        # Commands such as status would otherwise load lxml and the generator.
+        # Imported late, because commands such as status would otherwise load lxml and the generator.
         from quorate.cib.sources.document import document_of  # noqa: PLC0415
 
         return document_of(source, self.gateway_for(source))

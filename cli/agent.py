@@ -19,6 +19,7 @@ from quorate.lib.ocf.metadata import render
 from quorate.lib.ocf.params import Params
 from quorate.lib.rc import DEGRADED, NOT_RUNNING, SUCCESS, OcfError
 from quorate.lib.system.host import RealHost
+from quorate.lib.table import aligned
 
 DIRECTORY = click.Path(file_okay=False, resolve_path=True, path_type=Path)
 _COLOURS = {SUCCESS: "green", NOT_RUNNING: "yellow", DEGRADED: "yellow"}
@@ -65,8 +66,8 @@ def list_agents(as_json: bool) -> None:
     if as_json:
         click.echo(json.dumps([{"name": a.name, "shortdesc": a.shortdesc} for a in AGENTS], indent=2))
         return
-    for agent_class in AGENTS:
-        click.echo(f"ocf:quorate:{agent_class.name:<12} {agent_class.shortdesc}")
+    for line in aligned([(f"ocf:quorate:{each.name}", each.shortdesc) for each in AGENTS]):
+        click.echo(line)
 
 
 @agent.command()

@@ -31,7 +31,7 @@ from quorate.lab.healing import healed_by
 from quorate.lab.interrupt import terminable
 from quorate.lab.report import comparison, conclusion, header, html, write
 from quorate.lab.report.markdown import MARKDOWN, markdown
-from quorate.lab.report.model import Report, Weakness, read_report, write_atomically, write_report
+from quorate.lab.report.model import Report, Weakness, read_report, save, write_report
 from quorate.lib.errors import Unavailable
 
 _EFFECTS = "effects"
@@ -250,7 +250,7 @@ class _LabRequest:
 
     @property
     def listed(self) -> list[str]:
-        """The names of the scenarios and groups that are not drawn."""
+        """The names of the fixed scenarios and groups, without those that are generated at random from the seed."""
         return [name for name in self.names if name != schedule.NAME and name not in composed.SERIES]
 
     def draw(self, lab: ClusterUnderTest, seed: int, console: Console) -> Iterator[Scenario]:
@@ -405,7 +405,7 @@ def _random_duration(names: tuple[str, ...], duration: str | None) -> float:
             raise click.UsageError(f"--duration applies only to the scenario {schedule.NAME}")
         return 0.0
     seconds = (milliseconds("10m" if duration is None else duration) or 0) / 1000
-    # The workloads' tokens expire after four hours.
+    # The duration is limited, because the workloads' tokens expire after four hours.
     if not 30 <= seconds <= 3 * 3600:
         raise click.UsageError(f"--duration must be between 30s and 3h, in one unit such as 90m, not {duration!r}")
     return seconds
@@ -437,7 +437,7 @@ def _run(
                 chaos_report.print_outcome(console, outcome, number, number + len(written.unfinished))
                 interrupted = outcome.interrupted
     finally:
-        # Also if the run ends because the cluster has not recovered.
+        # Print the summary even if the run ends because the cluster has not recovered.
         chaos_report.print_summary(console, writer.entries)
         if writer.report:
             chaos_report.print_conclusion(console, writer.report)
@@ -475,7 +475,7 @@ def report(folder: Path, file: str | None) -> None:
     if file == "-":
         click.echo(text, nl=False)
         return
-    click.echo(f"{write_atomically(Path(file) if file else folder / MARKDOWN, text)}")
+    click.echo(f"{save(Path(file) if file else folder / MARKDOWN, text)}")
 
 
 @chaos.command()
@@ -496,4 +496,4 @@ def compare(first: Path, second: Path, html_file: Path | None) -> None:
     result = comparison.compare(first, second)
     chaos_report.print_comparison(Console(), result)
     if html_file is not None:
-        click.echo(write_atomically(html_file, html.render_comparison(result)))
+        click.echo(save(html_file, html.render_comparison(result)))

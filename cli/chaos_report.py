@@ -150,7 +150,7 @@ def _problems(entry: Entry) -> list[str]:
     if entry.expected:
         return []
     if entry.error and not entry.injected and entry.value == UNKNOWN:
-        # Every checker would only repeat that it had nothing to check.
+        # Return only the error, because every checker would only repeat that it had nothing to check.
         return [entry.error]
     problems = [
         f"{verdict.checker} is {verdict.value}: {verdict.message}"

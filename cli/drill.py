@@ -116,7 +116,7 @@ def connect(
 
 
 def _reach_hypervisors(hypervisors: Sequence[str], ssh: str) -> NamedRemote | None:
-    """Raises Problem or Failed unless each of them answers, and has Nova."""
+    """Return a remote for the *hypervisors*. Raises Problem or Failed unless each answers and has Nova installed."""
     if not hypervisors:
         return None
     remote = NamedRemote(SshRemote(hypervisors, ssh))

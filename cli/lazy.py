@@ -12,7 +12,10 @@ from quorate.lib.errors import Unavailable
 
 
 class LazyCommand(NamedTuple):
-    """The *location* is ``module:attribute``, relative to ``quorate.cli``. *summary* is its help's first sentence."""
+    """A command at the *location* ``module:attribute``, relative to ``quorate.cli``.
+
+    *summary* is the first sentence of the command's help.
+    """
 
     location: str
     summary: str

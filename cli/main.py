@@ -81,7 +81,10 @@ def quorate_command() -> None:
 
 @quorate_command.result_callback()
 def _exit_with(code: int | None) -> int | None:
-    """Commands return their exit code, which click would discard for callers other than :func:`run`, such as tests."""
+    """Exit with the *code* that a command returns.
+
+    click would discard the code for callers other than :func:`run`, such as tests.
+    """
     if code:
         raise click.exceptions.Exit(code)
     return code

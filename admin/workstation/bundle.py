@@ -75,18 +75,19 @@ CONFIGURATION = (
 )
 """The files and directories from which the secrets are learned."""
 CIB_DIRECTORY = "/var/lib/pacemaker/cib"
-"""Has the CIB and its earlier versions, even while Pacemaker is down."""
+"""The directory with the CIB and its earlier versions. It can be read even while Pacemaker is down."""
 
 MIN_SECRET_LENGTH = 8
-"""A shorter secret is redacted only by its context. It is likely to be a word, and the gaps would reveal which."""
-# Bytes from the end of each log, and from each of LOGS. With JSON's escapes, they must fit into the output of ssh.
+"""A shorter secret is redacted only by its context. It is often a word, and masking that word would reveal it."""
+# The bytes to read from the end of each log file, and in total from each directory in LOGS. With the escapes of JSON,
+# the text must fit the size limit for the output of ssh.
 MAX_FILE = 8 << 20
 MAX_DIRECTORY = 24 << 20
 _COMMAND_TIMEOUT = 20.0
 _CRASH_FILES = "the crash files"
 _PRIVATE_KEY = re.compile(r"PRIVATE KEY-----(.*?)-----END", re.DOTALL)
 _CONTROL_CHARACTER = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
-# The parameter of the generic agents. Its value becomes part of a path, so it must be one plain word.
+# Finds the parameter `project` of the generic agents. Its value becomes part of a path, so it must be one plain word.
 _PROJECT_PARAMETER = re.compile(r'<nvpair(?=[^<>]* name="project")[^<>]* value="(\w[\w.-]*)"', re.ASCII)
 _TSIG_SECRET = re.compile(r'\bsecret\s+"([^"]+)"')
 
@@ -141,7 +142,8 @@ def _collect_node(remote: Remote, node: str) -> _Collected:
         directories = (*CONFIGURATION, *(f"/etc/{project}" for project in projects))
         # Without the node's secrets, its logs could not be redacted.
         for path, text in node_files.read(remote, node, directories, each=MAX_FILE, follow_links=True).items():
-            # The names of policy rules, such as identity:validate_token, look like those of secrets.
+            # Do not search policy files for secrets: rule names such as identity:validate_token look like the names of
+            # secrets.
             collected.secrets.update(() if "policy" in path else secrets_in(text))
         collected.secrets.update(cib_secrets(cib))
     except Failed as failure:
@@ -185,7 +187,7 @@ def secrets_in(text: str) -> Iterator[str]:
     """Yield the passwords and keys in the *text* of a configuration file. A file with one word is a secret itself."""
     if len(words := text.split()) == 1:
         yield words[0]
-    # The comments have examples such as mysql://user:password@host.
+    # Skip the file's comments, which have examples such as mysql://user:password@host.
     settings = "\n".join(line for line in text.splitlines() if not line.lstrip().startswith(("#", ";")))
     # A URL may list several logins, which find_secrets() takes for one long password.
     for _, secret in find_secrets(settings) + find_secrets(settings.replace(",", "\n://")):

@@ -30,9 +30,9 @@ from quorate.lib.system.host import Result
 from quorate.lib.untrusted import printable
 
 _POLL_INTERVAL = 0.5
-"""The least seconds between status checks."""
+"""The minimum time between status checks, in seconds."""
 _LONG_POLL_INTERVAL = 4.0
-"""The most seconds between status checks."""
+"""The maximum time between status checks, in seconds."""
 _CLEANUP_TIMEOUT = 150
 """Seconds for which a cleanup may wait for running operations."""
 _REPROBE_TIMEOUT = 30.0
@@ -69,7 +69,7 @@ class Cluster:
     """
 
     kind = "cluster"
-    """What messages call it."""
+    """The noun with which messages refer to the cluster."""
 
     def __init__(self, topology: Topology, remote: Remote, name: str = "") -> None:
         self.topology = topology
@@ -111,7 +111,7 @@ class Cluster:
     def _running(self) -> Iterator[str]:
         """Yield the reachable nodes, testing each only when it is needed.
 
-        Those that failed the last test come last, so that a dead node does not delay every command by a timeout.
+        Nodes that failed the previous test come last, so that a dead node does not delay every command by a timeout.
         """
         for node in sorted(self.nodes, key=self._unreachable.__contains__):
             try:

@@ -11,12 +11,15 @@ from quorate.lib.cluster.remote import Remote
 DIRECTORIES = (DATA_DIR, MANAGEMENT_DIR, "/var/lib/mysql", "/var/lib/rabbitmq", "/var/log/rabbitmq")
 """Where the services run by default."""
 LOGS = ("ndb_*_error.log", "ndb_*_out.log", "*.err", "mariabackup.*.log")
-"""The names of the files whose end matters."""
+"""The name patterns of the log files, which are read from their end."""
 DUMPS = ("ndb_*_trace.log.[0-9]*", "erl_crash.dump")
 """The names of the files that begin with the cause, and continue with the server's memory."""
 
 _MEMORY = re.compile(r"^(?:=proc:|=scheduler:|-+ Signal -+$)", re.MULTILINE)
-"""Where the memory begins. It is encoded, so the passwords and tokens in it could not be redacted."""
+"""Matches the start of the memory dump in a crash file.
+
+The dump is encoded, so the passwords and tokens in it could not be redacted.
+"""
 _DIRECTORY_PARAMETER = re.compile(r'<nvpair(?=[^<>]* name="(?:datadir|home)")[^<>]* value="((?:/[\w.-]+){2,}/?)"')
 _MAX_LOG = 2 << 20
 _MAX_DUMP = 256 << 10

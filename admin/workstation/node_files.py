@@ -12,9 +12,9 @@ from quorate.lib.scripts import read_script
 from quorate.lib.untrusted import decode_json
 
 COMPRESSED = (".gz", ".xz", ".bz2", ".zst")
-"""Such files are never read, because they cannot be redacted."""
+"""The suffixes of compressed files. Such files are never read, because they cannot be redacted."""
 _MEMORY_DUMP = "erl_crash.dump"
-"""Only its beginning can be redacted."""
+"""The name of Erlang's crash dump. Only the beginning of that file can be redacted."""
 TIMEOUT = 60.0
 
 _SCRIPT = read_script(__name__, "read_files.py")
@@ -40,7 +40,7 @@ def read(
 
     Args:
         remote: Reaches the node.
-        node: Its name.
+        node: The node's name.
         paths: Files and directories. Those that are missing or unreadable are left out.
         start: The byte offset to read each file from, by default 0. A negative one counts from the end. One that is
             past the end, as after a rotation, counts as 0.

@@ -88,7 +88,10 @@ class ConsoleProgress(Progress):
             self._report(outcome, title, time.monotonic() - started)
 
     def _report_waits(self, title: str, update: Callable[[str], None], finished: threading.Event) -> None:
-        """Print lines until the step has *finished*. It is silent while a nested step has replaced its *update*."""
+        """Print what the step waits for until it has *finished*.
+
+        Nothing is printed while a nested step is running, which replaces the step's *update* function.
+        """
         started = time.monotonic()
         shown = None
         skipped = 0
@@ -100,7 +103,7 @@ class ConsoleProgress(Progress):
             shown = detail
             skipped = 0
             text = printable(f"{title}: {detail}" if detail else title)
-            # The step itself notices a closed pipe, when it prints its result.
+            # Ignore a closed pipe here: the step itself notices it when it prints its result.
             with suppress(OSError):
                 self._console.file.write(f"  ...     {text}  {time.monotonic() - started:.0f} s\n")
                 self._console.file.flush()
@@ -127,5 +130,5 @@ def _ignore_detail(text: str) -> None:
 
 
 def _escape(text: str) -> str:
-    """The text may come from a node, and must control neither the terminal nor rich."""
+    """Escape control characters and rich's markup in *text*, which may come from a node."""
     return escape(printable(text))

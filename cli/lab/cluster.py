@@ -113,7 +113,10 @@ def up(
 
 
 def _show_how_to_use(opened: Lab) -> None:
-    """Give the nodes' OpenStack client its settings. Only the lab's machines resolve the names in the catalog."""
+    """Write clouds.yaml to the lab's nodes, and print how to use the cloud.
+
+    The OpenStack client must run on a node, because only the lab's machines resolve the names in the catalog.
+    """
     services = {service.name for service in opened.topology.services}
     if "keystone" not in services:
         return

@@ -21,5 +21,5 @@ Invariants:
     An OpenStack service is added to the CIB only after its schema and its Keystone user exist.
     Unless an outage was allowed, an instance is stopped only while its peers are ready.
     Every temporary measure ends by itself: the lock, a drained server, and the constraint that stops a service.
-    Only the constraints of a restore stay, because no service may see half of the data.
+    Only the constraints of a restore never expire, because no service may see partly restored data.
 """

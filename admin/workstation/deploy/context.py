@@ -18,7 +18,7 @@ class Context:
 
     Attributes:
         files, cib, ndb: What the topology asks for.
-        diff: What the cluster lacks of that.
+        diff: How the cluster differs from the topology.
         live: Pacemaker's state before the first step, or None if the cluster is new or down.
     """
 

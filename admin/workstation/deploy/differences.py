@@ -16,19 +16,19 @@ class NodeDiff:
     """What one node needs.
 
     Attributes:
-        is_new: It has never joined this cluster.
-        is_running: Pacemaker runs on it as part of this cluster.
+        is_new: The node has never joined this cluster.
+        is_running: Pacemaker runs on the node as part of this cluster.
         packages: The missing Debian packages.
         needs_agents: The node package is missing, or has another version.
         corrections: The files with a default of Debian that would keep the cluster from working.
         files: The paths that differ. A key repository counts as one.
         restarts: The names of the services that must read their files again.
-        new_parameters: The ids of the primitives that keep their parameters until they restart on it.
+        new_parameters: The ids of the primitives that get their new parameters when they restart on this node.
         replaces_keys: One of the *files* is a key.
-        pending: Its markers.
-        is_complete: It is to get all its rendered files. Otherwise, nothing but *files* is looked at.
-        installs_ndb: The version of MySQL Cluster that it gets from the archive, or "".
-        prepares_ndb: It may lack MySQL Cluster's account, a directory, or the SQL node's database.
+        pending: The node's markers of unfinished work.
+        is_complete: The node gets all its rendered files. If false, only *files* are compared and installed.
+        installs_ndb: The version of MySQL Cluster that the node gets from the archive, or "".
+        prepares_ndb: The node may lack MySQL Cluster's account, a directory, or the SQL node's database.
     """
 
     name: str
@@ -48,12 +48,12 @@ class NodeDiff:
 
     @property
     def needs_update(self) -> bool:
-        """Whether it needs a file, a parameter or a restart."""
+        """Whether the node needs a file, a parameter or a restart."""
         return bool(self.files or self.restarts or self.new_parameters)
 
     @property
     def needs_setup(self) -> bool:
-        """Whether it needs software, or a correction of its defaults."""
+        """Whether the node needs software, or a correction of Debian's default settings."""
         return any((self.packages, self.needs_agents, self.installs_ndb, self.prepares_ndb, self.corrections))
 
     def with_restarts(self, site: Site, services: frozenset[str]) -> NodeDiff:
@@ -68,7 +68,7 @@ class ClusterDiff:
     Attributes:
         adding, leaving: The nodes that Pacemaker does not know yet, and those that the topology no longer has.
         reloads_corosync: corosync.conf changes in a way that a running Corosync accepts.
-        restarts_corosync: It changes in another way, which stops the whole cluster.
+        restarts_corosync: corosync.conf changes in a way that needs a restart, which stops the whole cluster.
         outages: Why all instances of a primitive must stop at once, by its id.
         classic_queues: The durable queues that must make room for quorum queues.
         ends_tls: The database's accounts may still require TLS, although ``tls: all`` is off.
@@ -77,7 +77,7 @@ class ClusterDiff:
         cib: The changes of the CIB, as text.
         catalog: The changes in Keystone, as text.
         knows_catalog: Keystone has answered, so *catalog* is complete.
-        moves_from: If the front end moves, what must keep serving until no service uses it.
+        moves_from: If the front end moves, the old front end, which must keep serving until no service uses it.
         adopts: The members do not record this site directory's revision yet.
     """
 
@@ -124,7 +124,7 @@ class ClusterDiff:
 
     @property
     def has_work(self) -> bool:
-        """Whether there is more to do than to record the site."""
+        """Whether the deployment has more to do than to record the site's revision on the nodes."""
         if self.is_pending(markers.RUN) or self.is_pending(markers.OLD_ACCOUNTS):
             return True
         if self.stopped or self.leaving or any(node.needs_setup or node.needs_update for node in self.nodes):

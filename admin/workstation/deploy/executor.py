@@ -41,7 +41,7 @@ def _apply_or_roll_back(session: Session, steps: Sequence[Step], rollback: Rollb
         with session.progress.step(_CHECK):
             baseline.require_no_harm(is_outage=rollback.is_outage)
     except (KeyboardInterrupt, OSError, SystemExit):
-        # If the terminal has gone, printing the result of a step raises one of the other two.
+        # If the terminal is closed, printing a step's result raises OSError or SystemExit.
         with suppress(OSError):
             session.progress.note(f"Undoing the change of {rollback.subject}. Press Ctrl-C again to leave it.")
         _undo(steps)
@@ -60,7 +60,7 @@ def _roll_back(session: Session, steps: Sequence[Step], rollback: Rollback, base
         return f"could not be undone everywhere: {obstacle}\n{_ADVICE}"
     try:
         with session.progress.step(_CHECK):
-            # The bad change may have stopped all instances.
+            # Allow the time of a cold start, because the change that was rolled back may have stopped all instances.
             baseline.require_no_harm(is_outage=True)
     except Failed as remaining:
         return f"has been undone, but a problem remains: {remaining}"
@@ -68,7 +68,7 @@ def _roll_back(session: Session, steps: Sequence[Step], rollback: Rollback, base
 
 
 def _undo(steps: Sequence[Step]) -> None:
-    """Undo all *steps* in the plan's order, because the way back has the same order: stop, replace, start."""
+    """Undo all *steps* in the plan's order, because a rollback has the same order: stop, replace, start."""
     for step in steps:
         assert step.undo is not None, "a step with a rollback needs an undo"
         step.undo()

@@ -21,7 +21,10 @@ AGENT_LIBRARIES = (
     "python3-prometheus-client",
     "python3-pymysql",
 )
-"""Installed before the node package. dpkg unpacks it without them, and a monitor could then run its agents."""
+"""The dependencies of the node package, which are installed first.
+
+dpkg would unpack the node package without them, and a monitor could then run agents that lack their libraries.
+"""
 
 
 def _agents_on(site: Site, node: str) -> list[type[Agent]]:
@@ -44,7 +47,7 @@ def packages(site: Site, node: str) -> list[str]:
     for agent in _agents_on(site, node):
         names += agent.packages
         if issubclass(agent, ApiService) and (agent.runs_under_uwsgi() or agent.catalog_type or agent.protected_path):
-            # The second is for the cache of validated tokens.
+            # python3-memcache is for keystonemiddleware's cache of validated tokens.
             names += ["uwsgi-plugin-python3", "python3-memcache"]
     return list(dict.fromkeys(names))
 

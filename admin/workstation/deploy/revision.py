@@ -29,9 +29,9 @@ class SiteRecord(msgspec.Struct, frozen=True):
     """What a site directory keeps.
 
     Attributes:
-        site: Its random id, which never changes.
+        site: The site's random id, which never changes.
         revision: How many changes have begun.
-        addresses: Those of its nodes, as of the last change.
+        addresses: The addresses of the site's nodes, as of the last change.
         history: The ids of its revisions, with the newest last.
         agents: The digests of the agents that have been deployed from it, with the newest last.
     """
@@ -50,7 +50,7 @@ class SiteRecord(msgspec.Struct, frozen=True):
 def next_revision(
     current: SiteRecord | None, nodes: Collection[NodeRecord], addresses: Collection[str], agents: Sequence[str]
 ) -> SiteRecord:
-    """Return the revision that follows the *current* one, if any, and any that only the *nodes* know."""
+    """Return the next revision, which is later than the *current* one and than any that the *nodes* record."""
     history = current.history if current else ()
     adopted = [record for record in nodes if record.revision_id not in history]
     earlier = [*adopted, current.for_nodes()] if current else adopted

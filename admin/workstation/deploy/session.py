@@ -41,7 +41,7 @@ _SHORTEST_COMMAND_TIMEOUT = 30.0
 
 @dataclass(frozen=True)
 class Intent:
-    """What would be refused as a slip, unless the operator states that it is the purpose of the command.
+    """The dangerous changes that the operator has explicitly asked for. Otherwise they are refused as mistakes.
 
     Attributes:
         removes: The names of the nodes that are to leave the cluster.
@@ -81,11 +81,11 @@ class Session:
     """One run of a command such as ``deploy`` on *cluster*, with the site *directory*.
 
     Within :meth:`locked`, a command calls :meth:`identify` and makes its plan. One of its steps calls
-    :meth:`record_revision` before any changes the site or a node's files. *timeout* is in seconds, for each wait.
+    :meth:`record_revision` before any step changes the site or a node's files. *timeout* is in seconds, for each wait.
 
     Attributes:
         facts: What each machine had when it was identified.
-        members: The same, for those that have joined the cluster.
+        members: The same facts, for only the machines that have joined the cluster.
         secrets: The secrets that the command works with. They are removed from its errors.
         agents: The digest of this workstation's agents.
     """
@@ -182,7 +182,7 @@ class Session:
         self._identify_members()
 
     def _survey_those_that_answer(self, questions: Callable[[str], Questions]) -> dict[str, Facts]:
-        """Leave out the machines that are dead or hung. If all are, raise the Failed of the first."""
+        """Leave out the machines that are dead or hung. If no machine answers, raise the first machine's error."""
 
         def try_survey(node: str) -> Facts | Failed:
             try:
@@ -211,7 +211,7 @@ class Session:
         return survey(self.cluster.remote, node, questions)
 
     def _identify_members(self) -> None:
-        # A stopped node may have missed a removal.
+        # Prefer the nodelists of the running nodes, because a stopped node may still list a node that has been removed.
         listed = {name for node in self.running or self.members for name in self.facts[node].corosync.nodes}
         states = [node for node in self.running_pacemaker().status().nodes if not node.remote] if self.running else []
         listed.update(node.name for node in states)
@@ -255,17 +255,18 @@ class Session:
     def record_revision(self, *, installs_agents: bool = False) -> None:
         """Begin a new revision, after which every other copy of the site directory is refused. Raises Failed.
 
-        The directory comes first, so that it is never older than a node.
+        The site directory is written first, so that its revision is never older than that of a node.
         """
         self._lock.require()
         if self.directory.state() != self._state:
             raise Problem(f"another command has changed {self.directory.path} meanwhile, so nothing was changed")
-        # The lock ends while a workstation sleeps at the prompt, and another run may have come and gone.
+        # The lock expires if the workstation is suspended at the prompt. Another run may then have changed the cluster.
         for node, facts in call_each(lambda node: self._survey(node, Questions()), self.cluster.nodes).items():
             if facts.record != self.facts[node].record:
                 raise Problem(f"another run has changed {node} since the plan was made, so nothing was changed")
         ours = [facts for facts in self.facts.values() if identification.has_key(facts, self._state)]
-        # A cluster that is rebuilt gets a new identity, so that the site can no longer change the one before it.
+        # A cluster that is rebuilt gets a new identity, so that this site directory can no longer change the old
+        # cluster.
         current = self._state.record if ours else None
         agents = current.agents if current else ()
         if installs_agents:

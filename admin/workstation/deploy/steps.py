@@ -37,15 +37,16 @@ class Step:
     """One line of a plan. Its functions raise Failed.
 
     Attributes:
-        description: What it does, in the imperative and without a full stop.
-        apply: Does it. It can be repeated, also after it was interrupted.
+        description: What the step does, in the imperative and without a full stop.
+        apply: Performs the step. It can be repeated, also after it was interrupted.
         details: Further lines for the plan, such as the paths of files.
         is_done: Is asked just before *apply*, which is skipped if it returns true. A planner omits the work that it
             finds finished, so a step needs this only if the answer depends on the steps before it.
-        undo: Takes the same step towards the earlier state. It must also work if *apply* has not begun or finished.
+        undo: Performs the step with the earlier state as its target. It must also work if *apply* has not begun or
+            finished.
         rollback: When *undo* is called. See :func:`with_rollback`.
-        interruption: How it interrupts clients, as the rest of a sentence that begins with "this change", or "".
-        outage_seconds: The expected length of the outage that it begins, or 0 if that has no end.
+        interruption: How the step interrupts clients, as the rest of a sentence that begins with "this change", or "".
+        outage_seconds: The expected length of the outage that the step begins, or 0 if the outage is permanent.
     """
 
     description: str
@@ -123,12 +124,12 @@ def grouped(pairs: Iterable[tuple[str, str]]) -> dict[str, str]:
 
 
 def outage_interruption(causes: Mapping[str, str]) -> str:
-    """Return a :attr:`Step.interruption` for the first of the *causes*, which are by what stops, or "" for none."""
+    """Return a :attr:`Step.interruption` for the first of *causes* (``{what stops: why}``), or "" for none."""
     for cause, names in grouped(causes.items()).items():
         return f"needs an outage of {names}, because {cause}"
     return ""
 
 
 def outage_details(causes: Mapping[str, str]) -> list[str]:
-    """Return a line of :attr:`Step.details` for each of the *causes*, which are by what stops."""
+    """Return a line of :attr:`Step.details` for each of *causes* (``{what stops: why}``)."""
     return [f"OUTAGE of {names}, because {cause}." for cause, names in grouped(causes.items()).items()]

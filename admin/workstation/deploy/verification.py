@@ -14,7 +14,7 @@ from quorate.lib.errors import Failed
 
 _TIMEOUT = 300.0
 _UNCHANGED_TIMEOUT = 60.0
-"""Seconds for the status to become OK after a run that has changed nothing, and so has no reason to expect that."""
+"""Seconds for the status to become OK after a run that has changed nothing, and so repaired nothing."""
 
 
 def verify_deployment(context: Context) -> tuple[Report, list[str]]:

@@ -38,7 +38,7 @@ MAX_JSON = 3
 
 
 def check(schema: Schema) -> tuple[Finding, ...]:
-    """Return all findings, ordered by table. Those about the file's statements come first."""
+    """Return all findings, ordered by table. The findings about the SQL file's statements come first."""
     findings = list(schema.findings)
     findings += [finding for table in schema.tables for finding in _check_table(schema, table)]
     findings += _check_constraint_names(schema)

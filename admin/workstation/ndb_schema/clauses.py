@@ -1,6 +1,6 @@
 """Keep or report the clauses of a file that information_schema does not show.
 
-A server accepts some of them and stores nothing, so only a search of the file's text can find them.
+The server accepts some clauses but does not store them, so only a search of the file's text can find them.
 """
 
 from __future__ import annotations
@@ -74,7 +74,10 @@ def with_hidden_clauses(schema: Schema, sql: bytes, connection: Connection) -> S
 
 
 def _with_hash_keys(table: Table, definition: str) -> Table:
-    """Only a primary or unique key can be hash-only in NDB."""
+    """Return *table* with the keys that its *definition* declares as hash-only.
+
+    Only a primary or unique key can be hash-only in NDB.
+    """
     for key in table.keys:
         name = "PRIMARY KEY" if key.kind is KeyKind.PRIMARY else f"UNIQUE KEY {quoted(key.name)}"
         if re.search(rf"\n  {re.escape(name)} \([^'\n]*\) USING HASH", definition):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 _MARIADB_ONLY = ("uca1400", "nopad")
 _REPLACEMENTS = {"uca1400_ai_ci": "unicode_520_ci"}
-"""Both collations ignore accents, case and trailing spaces."""
+"""The MySQL replacement for a MariaDB collation. Both collations ignore accents, case and trailing spaces."""
 
 
 def is_supported(collation: str) -> bool:

@@ -26,7 +26,7 @@ from quorate.admin.workstation.ndb_schema.sizes import KINDS, SIZED_TYPES
 
 _GEOMETRIES = ("POINT", "LINESTRING", "POLYGON", "GEOMETRYCOLLECTION", "GEOMCOLLECTION")
 _MARIADB_TYPES = {"UUID": 16, "INET6": 16, "INET4": 4}
-"""Their sizes in bytes."""
+"""The column types that only MariaDB has, with their sizes in bytes."""
 _MARIADB_TUNING = ("PAGE_CHECKSUM", "TRANSACTIONAL", "PAGE_COMPRESSED", "PAGE_COMPRESSION_LEVEL")
 """MariaDB's options that applications cannot observe, so they can be removed."""
 _MARIADB_OPTIONS = (*_MARIADB_TUNING, "ENCRYPTED", "ENCRYPTION_KEY_ID")
@@ -226,7 +226,7 @@ class _Inspector:
         return kind, tuple(int(row[size]) for size in sizes if size in row)
 
     def _mariadb_default(self, row: Record) -> str:
-        """MariaDB reports a default as SQL."""
+        """Return a column's default on MariaDB, whose information_schema reports it as SQL."""
         value = row.get("column_default", "NULL")
         if value == "NULL":
             return ""
@@ -239,7 +239,10 @@ class _Inspector:
         return f"({value})"
 
     def _mysql_default(self, row: Record) -> str:
-        """MySQL reports a constant without quotes, and marks an expression in EXTRA."""
+        """Return a column's default on MySQL.
+
+        MySQL reports a constant without quotes, and marks an expression in EXTRA.
+        """
         if "column_default" not in row:
             return ""
         value = row["column_default"]
@@ -250,7 +253,10 @@ class _Inspector:
         return value if row["data_type"] == "bit" else literal(value)
 
     def _exact_default(self, row: Record) -> str:
-        """information_schema is in utf8mb3, which loses other characters and binary data. Ask for the value itself."""
+        """Query the column's default value itself.
+
+        information_schema is in utf8mb3, which loses other characters and binary data.
+        """
         column = quoted(row["column_name"])
         table = quoted(self.database, row["table_name"])
         ((digits,),) = self.connection.rows(

@@ -54,14 +54,17 @@ def alters(conversion: Conversion) -> str:
 
 
 def _guard(narrowing: Narrowing) -> str:
-    """Return a statement that fails if a row does not fit. It sets an invalid mode, as SIGNAL has no condition."""
+    """Return a statement that fails if a row does not fit.
+
+    The statement fails by setting an invalid SQL mode, because SIGNAL cannot be conditional.
+    """
     subject = re.sub(r"[^\w.$-]", "?", f"{narrowing.table.label}.{narrowing.column.name}")
     message = f"Nothing was changed: {subject} has a value longer than {narrowing.capacity}"
     return f"SET SESSION sql_mode = IF(EXISTS(SELECT 1 {narrowing.overlong_rows}), '{message}', @@SESSION.sql_mode);"
 
 
 def _applies_to_live_table(change: Change) -> bool:
-    """Whether a table on MySQL can need *change*. It cannot have duplicate CHECK names."""
+    """Whether a table on MySQL can need *change*. Such a table cannot have duplicate CHECK names."""
     return change.kind != rules.CHECK_NAME.id
 
 

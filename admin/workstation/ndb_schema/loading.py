@@ -121,7 +121,7 @@ def _stored_objects(objects: Sequence[StoredObject], connection: Connection) -> 
         if view.columns:
             columns = ", ".join(f"1 AS {quoted(name)}" for name in view.columns)
             yield f"CREATE VIEW {quoted(view.database, view.name)} AS SELECT {columns};"
-    # The default database comes first, because USE cannot return to it.
+    # The default database comes first, because the script does not know its name and so cannot switch back to it.
     for stored in sorted(objects, key=lambda stored: stored.database):
         use = f"USE {quoted(stored.database)};\n" if stored.database else ""
         (row,) = connection.rows(f"{use}SHOW CREATE {stored.kind} {quoted(stored.name)}")

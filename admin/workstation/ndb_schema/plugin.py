@@ -10,7 +10,7 @@ COMMITTED, so a transaction that has not written or locked anything loses nothin
 Otherwise it raises the error as a deadlock, which is the only error for which oslo.db repeats a transaction.
 
 ``?plugin=quorate_ndb_replicated`` also commits write transactions with the procedures from ``quorate ndb durable``.
-Only they can find out whether a commit that ended with a temporary error was applied.
+Only these procedures can find out whether a commit that ended with a temporary error was applied.
 ``?plugin=quorate_ndb_durable`` does the same, and waits until each commit is on disk.
 
 The installer ships this file as a standalone module, so it must not import anything from Quorate.
@@ -33,11 +33,12 @@ _ON_ERROR = "quorate_ndb_on_error"
 _REPEAT = "repeat"
 _REPORT_DEADLOCK = "report a deadlock"
 _READ_ONLY_STATEMENTS = ("SELECT", "SHOW", "SET", "BEGIN", "START")
-# Others, such as CALL and ALTER, may have committed a part of their work before they failed.
+# The statements that are safe to repeat. Other statements, such as CALL and ALTER, may have committed a part of their
+# work before they failed.
 _ATOMIC_STATEMENTS = ("SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE")
 # ER_GET_TEMPORARY_ERRMSG.
 _TEMPORARY_ERROR = 1297
-# NDB calls this error temporary too, but the transaction would be too large again.
+# NDB reports error 233 (the transaction is too large) as temporary, but a retry would fail in the same way.
 _TOO_LARGE = "temporary error 233 "
 _DEADLOCK = 1213
 _RETRY_DELAYS = (0.05, 0.1, 0.2, 0.4, 0.8, 1.6, 3.2)
@@ -85,7 +86,8 @@ class NdbPlugin(CreateEnginePlugin):
         elif self.commit_procedure and not dialect.is_mariadb:
             _retry(partial(_call, pooled, self.commit_procedure), partial(_call, pooled, self.resume_procedure), pooled)
         else:
-            # After a temporary error, this commit may have been applied. Without a receipt, nothing shows whether.
+            # A plain commit is not retried, because it may have been applied despite a temporary error. Only the commit
+            # procedures can find that out, from their row in quorate.receipts.
             commit(pooled)
 
 
@@ -183,7 +185,7 @@ def _release(connection: Connection, name: str) -> None:
 def _rollback_to_savepoint(connection: Connection, name: str) -> None:
     transaction = _transaction(connection)
     aborted = transaction.savepoints.get(name, True)
-    # Execute it as a statement, so that SQLAlchemy recognizes a lost connection.
+    # Execute ROLLBACK as a statement, so that SQLAlchemy recognizes a lost connection.
     connection.exec_driver_sql("ROLLBACK")
     transaction.has_written = False
     transaction.aborted = aborted

@@ -127,4 +127,4 @@ class Finding:
     line: int = 0
     """The line of a statement that the server rejected, or where an omitted clause first occurs. Otherwise 0."""
     fix: str = ""
-    """What a conversion does about it, if that is a plain replacement that does not depend on the table."""
+    """What a conversion does about the violation, if that is a plain replacement that does not depend on the table."""

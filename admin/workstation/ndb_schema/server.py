@@ -31,13 +31,14 @@ from quorate.admin.workstation.ndb_schema.inspection import inspect
 from quorate.admin.workstation.ndb_schema.rules import Finding
 from quorate.admin.workstation.ndb_schema.schema import Schema
 from quorate.lib.errors import Failed, Inconclusive, Unavailable
+from quorate.lib.system.deadline import Deadline
 
 TIMEOUT = 600
 """The default limit in seconds for loading a file, and for each query."""
 MAX_SIZE = 4096
 """The default limit in MiB for the server's memory and files together. It is checked twice a second."""
 _TEXT_SHARE = 8
-"""This process holds several copies of a file or of an answer, so each may have only an eighth of that limit."""
+"""This process holds several copies of a file or of a server's answer, so each may use only an eighth of MAX_SIZE."""
 _MAX_REJECTIONS = 10_000
 _START_TIMEOUT = 120
 _DATABASE = "quorate_input"
@@ -50,7 +51,8 @@ _SERVER_OPTIONS = (
     *("--max-allowed-packet=1G", "--innodb-flush-log-at-trx-commit=0", "--skip-innodb-doublewrite"),
     # InnoDB stands in for NDB, so allow the substitution of engines, and rows that are too wide for InnoDB.
     *("--sql-mode=STRICT_ALL_TABLES", "--innodb-strict-mode=0"),
-    # With this and --skip-symbolic-links, DATA DIRECTORY is ignored. MariaDB requires no privilege for it.
+    # With this option and --skip-symbolic-links, the server ignores the clause DATA DIRECTORY, for which MariaDB
+    # requires no privilege.
     "--innodb-file-per-table=0",
 )
 _FLAVOUR_OPTIONS = {
@@ -236,7 +238,10 @@ def _find(names: list[str], path: str) -> str:
 
 
 def _prepare(directory: Path, path: str) -> dict[str, Any]:
-    """Fill *directory*, and return the arguments of ``subprocess.run``. Root gives it to an ID that no account has."""
+    """Fill *directory*, and return the arguments of ``subprocess.run``.
+
+    If this process runs as root, the directory is given to a user ID that no account has.
+    """
     (directory / "empty").mkdir()
     for name in ("mariadb.sql", "mysql.sql", "temporary_server.sh"):
         (directory / name).write_bytes((_SCRIPTS / name).read_bytes())
@@ -253,9 +258,9 @@ def _prepare(directory: Path, path: str) -> dict[str, Any]:
 
 
 def _wait_for_start(server: Server, supervisor: subprocess.Popen[bytes]) -> bool:
-    deadline = time.monotonic() + _START_TIMEOUT
-    while supervisor.poll() is None and time.monotonic() < deadline:
-        time.sleep(0.05)
+    for _ in Deadline(time, _START_TIMEOUT).polls(0.05):
+        if supervisor.poll() is not None:
+            return False
         if not (server.directory / "socket").exists():
             continue
         try:

@@ -9,7 +9,7 @@ from quorate.admin.workstation.nodeconfig.site import Deployed, Site
 from quorate.agents.openstack.api import ApiService
 from quorate.lib.errors import Problem
 
-# By service and section of `config`: the parameter that each setting repeats.
+# The settings under `config` that must equal an agent's parameter: {(service, section): {setting: parameter}}.
 _REPEATED = {
     ("galera", "galera"): {
         "port": "port",
@@ -26,7 +26,7 @@ _REPEATED = {
     ("rabbitmq", "rabbitmq-env"): {"NODE_PORT": "port", "DIST_PORT": "distribution_port"},
 }
 _OWN_SERVER = {"unit", "binary", "ini", "apache_config"}
-"""With one of these parameters, the operator decides which file an API reads."""
+"""If the operator sets one of these parameters, the operator also decides which configuration file an API reads."""
 
 
 def check(site: Site) -> None:
@@ -69,7 +69,10 @@ def _require_default_file(place: str, parameters: Mapping[str, str], path: str) 
 
 
 def _require_file_of_uwsgi(service: Deployed) -> None:
-    """Nothing passes the parameter ``config`` to Debian's uWSGI, so the API would miss the files beside another one."""
+    """Raise Problem if an API runs under Debian's uWSGI, and its parameter ``config`` is not the default.
+
+    Nothing passes that parameter to uWSGI, so the API would not read the files that are rendered beside that path.
+    """
     agent = service.agent
     if issubclass(agent, ApiService) and agent.runs_under_uwsgi():
         default = next(parameter.default for parameter in agent.parameters if parameter.name == "config")

@@ -17,15 +17,15 @@ from quorate.lib.system.addresses import bracketed
 CONFIGURATION = "/etc/quorate/amqp-proxy.cfg"
 UNIT = "quorate-amqp-proxy.service"
 HYPERVISOR_PORT = 573
-"""It differs from the port on a controller, so that one host can run both proxies."""
+"""The port of a hypervisor's AMQP proxy. A controller's proxy has another port, so that one host can run both."""
 READINESS_PORT = 574
 
 
 class Brokers(NamedTuple):
     """The brokers as *servers* (``ADDRESS:PORT`` by node name).
 
-    On *readiness_port*, the HAProxy of each broker's node says whether to use that broker. It is 0 if there is only
-    one broker, or if one has no HAProxy.
+    On *readiness_port*, the HAProxy of each broker's node says whether to use that broker. The port is 0 if there is
+    only one broker, or if the node of a broker has no HAProxy.
     """
 
     servers: Mapping[str, str]
@@ -44,7 +44,8 @@ def brokers(site: Site) -> Brokers:
 def servers_for(site: Site, client: Host | None) -> list[str]:
     """Return each ``ADDRESS:PORT`` for the ``transport_url`` of *client*. None stands for a hypervisor.
 
-    That is its local proxy, or else all brokers. Adds a warning to *site* if only the lack of HAProxy is the cause.
+    The result is the client's local proxy, or else all brokers. Adds a warning to *site* if the client connects
+    directly only because its node has no HAProxy.
     """
     direct = list(brokers(site).servers.values())
     if not site.manages_brokers:

@@ -21,7 +21,10 @@ from quorate.admin.workstation.nodeconfig.secrets import Secrets
 
 CA_LIFETIME = timedelta(days=50 * 365)
 NODE_LIFETIME = CA_LIFETIME
-"""Nothing renews a certificate in a cluster that is left alone. A shorter life would not help: see "Replace a CA"."""
+"""A node's certificate lasts as long as the CA, because nothing renews certificates automatically.
+
+For why a shorter lifetime would not help, see "Replace a CA" in docs/guides/tls.md.
+"""
 _OUR_CA = "Quorate"
 _CLOCK_SKEW = timedelta(days=1)
 _COMMON_NAME_LENGTH = 64
@@ -162,7 +165,7 @@ class Authority:
             raise self._problem(file, "is missing; supply the CA that issued the other files in that directory")
         try:
             certificates = x509.load_pem_x509_certificates(self._secrets.file(f"{self._directory}/{file}", bytes))
-            # These are parsed only on first use.
+            # The library parses extensions and keys only on first use. Use them now, to detect a damaged certificate.
             for certificate in certificates:
                 _ = certificate.extensions, certificate.public_key()
         except (ValueError, UnsupportedAlgorithm, x509.DuplicateExtension, x509.InvalidVersion):

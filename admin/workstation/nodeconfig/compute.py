@@ -38,7 +38,7 @@ def files(site: Site) -> dict[str, list[ConfigFile]]:
         for host in setting.hosts:
             selected.setdefault(host, []).append(index)
 
-    # A thousand hypervisors have only a few different sets of files.
+    # Cache the rendering, because a thousand hypervisors have only a few different sets of files.
     @cache
     def render(indexes: tuple[int, ...], is_controller: bool) -> list[ConfigFile]:
         settings = [compute.settings[index] for index in indexes]
@@ -53,7 +53,8 @@ def files(site: Site) -> dict[str, list[ConfigFile]]:
 
 def _timer(compute: Compute, settings: Sequence[ComputeSetting]) -> Iterator[ConfigFile]:
     timeout = sum(setting.agent.action_timeout(action, 0) for setting in settings for action in ("monitor", "start"))
-    # In milliseconds. The repair takes time too, and must be complete within the interval.
+    # The timer's period in milliseconds. It is shorter than the interval, because the repair takes time too, and must
+    # be complete within the interval.
     period = compute.interval - min(compute.interval // 4, 1000)
     monitor_timeout = min(max(period, _MIN_MONITOR_TIMEOUT), _MAX_MONITOR_TIMEOUT)
     script = render_template("compute.sh", settings=settings, monitor_timeout=monitor_timeout)
@@ -79,7 +80,10 @@ def _options(settings: Sequence[ComputeSetting]) -> Iterator[ConfigFile]:
 def _nova(
     settings: Sequence[ComputeSetting], offered: Sequence[Passthrough], is_controller: bool
 ) -> Iterator[ConfigFile]:
-    """See https://docs.openstack.org/nova/latest/admin/pci-passthrough.html. Aliases must be equal on all hosts."""
+    """Yield Nova's PCI options.
+
+    The PCI aliases must be equal on all hosts. See https://docs.openstack.org/nova/latest/admin/pci-passthrough.html.
+    """
     devices = [
         {"address": dict(setting.parameters)["device"], **_ids(setting.passthrough)}
         | ({"physical_network": setting.passthrough.physical_network} if setting.passthrough.physical_network else {})

@@ -15,9 +15,9 @@ CONFIGURATION = "/etc/corosync/corosync.conf"
 AUTHKEY = "/etc/corosync/authkey"
 KEY_SECRET = "corosync-authkey"
 QUICK_TOKEN = {"token": 1000}
-"""For a cluster whose clients wait until Corosync has dropped a dead node. Corosync's default is 3000 ms."""
+"""Corosync's token in ms, if clients must wait until Corosync has dropped a dead node. Corosync's default is 3000."""
 PATIENT_TOKEN = {"token": 5000, "token_retransmits_before_loss_const": 20}
-"""For a cluster whose sentinels cut that node off. Neither a pause of 5 s nor lost packets then break the ring."""
+"""Corosync's token settings if the sentinels cut off a dead node. The ring survives a pause of 5 s and lost packets."""
 DEFAULT_TOKEN_COEFFICIENT_MS = 650
 PING_INTERVAL_MS = 200
 """The shortest interval that knet's timers allow."""
@@ -44,7 +44,8 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         **(PATIENT_TOKEN if topology.cuts_off_sick_nodes else QUICK_TOKEN),
     } | site.config.options("corosync")
     ids = secrets.node_ids([node.name for node in topology.nodes])
-    # With a second link, knet must give up the first one early, so that the token gets through on the second.
+    # With a second link, keep knet's default timeouts: knet must give up a failed first link early, so that Corosync's
+    # token gets through on the second link.
     link = {} if host.ring1_address else _only_link(totem)
     content = render_template("corosync.conf", topology=topology, totem=totem, link=link, ids=ids)
     yield ConfigFile(CONFIGURATION, content, checker="corosync")
@@ -61,7 +62,8 @@ def _only_link(totem: Mapping[str, object]) -> dict[str, int]:
     coefficient = str(totem.get("token_coefficient", DEFAULT_TOKEN_COEFFICIENT_MS))
     if totem["transport"] != "knet" or not token.isdecimal() or not coefficient.isdecimal():
         return {}
-    # This is for three nodes. More have a longer token timeout, but no option may change while nodes are added.
+    # These values assume three nodes. A larger cluster has a longer token timeout, but the options must not change
+    # while nodes are added.
     timeout = int(token) + int(coefficient) - PING_INTERVAL_MS
     if timeout <= 2 * PING_INTERVAL_MS:
         return {}

@@ -16,7 +16,7 @@ from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.admin.workstation.nodeconfig.site import Deployed, Host, Site
 from quorate.admin.workstation.nodeconfig.templating import render_template
 from quorate.agents.common import sql_readiness
-from quorate.agents.common.clustered import parse_peers
+from quorate.agents.common.parameters import parse_peers
 from quorate.agents.ndb.sql import OPTION_FILE
 from quorate.cib.topology.model import TlsMode
 from quorate.cib.topology.tls import MYSQL_DIRECTORY

@@ -7,7 +7,7 @@ from quorate.agents.registry import SERVICE_AGENTS
 from quorate.lib.ocf.agent import Agent
 
 DATABASE_URL = "{database_url}"
-"""The placeholder in a declaration's ``settings``."""
+"""The placeholder for the database's URL in the ``settings`` of a declared service."""
 OLD_DATABASE_OPTION = ("DEFAULT", "sql_connection")
 """The former name of ``[database] connection``. Some projects know no other, such as Barbican in Debian 12."""
 

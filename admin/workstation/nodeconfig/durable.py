@@ -14,7 +14,8 @@ error as fatal in INSERT, UPDATE and DELETE, so no handler catches it. Even from
 NDB 9.7 answered "4010 Node failure caused abort of transaction" for transactions that it had applied. Only the receipt
 tells the outcome, so the client then calls ``quorate.resume_commit()``, which looks for it.
 
-``replicated_commit`` and ``resume_replicated_commit`` use the receipt only for that, and do not wait for the disk.
+``replicated_commit`` and ``resume_replicated_commit`` use the receipt only to learn the outcome, and do not wait for
+the disk.
 
 A call that is never resumed leaves its receipt. The event ``expire_receipts`` deletes it after a week. It keeps the
 time in ``looks``, because the procedures of an existing cluster would fail if the table got another column.
@@ -44,8 +45,9 @@ _DEADLOCK = 1213
 # oslo.db recognizes a deadlock by the code and the words "Deadlock found".
 _ROLLED_BACK = 'NDB rolled the transaction back. It is safe to repeat, as with "Deadlock found".'
 
-# One more than the N + 2 above. A data node that takes over from a failed master may find that the epoch has advanced
-# but the save has not started. It then defers the save to the next GCP.
+# The module's docstring explains why GCP N + 2 proves that GCP N is on disk. One more GCP is needed after a failure of
+# the master: the data node that takes over may find that the epoch has advanced but the save has not started, and then
+# defers the save to the next GCP.
 _CHECKPOINTS_AHEAD = 3
 _EPOCH = (
     "(SELECT CAST(VARIABLE_VALUE AS UNSIGNED) FROM performance_schema.session_status "
@@ -59,7 +61,8 @@ def installation(accounts: Iterable[str] = ()) -> str:
     Run it as root with the ``mysql`` client on each SQL node. It is idempotent and safe to run while clients commit.
     Raises Problem for an invalid account.
     """
-    # Each procedure comes after those that it needs. Without them, it would commit and then fail.
+    # The script creates each procedure after the procedures that it calls. Otherwise, a client could call a procedure
+    # that commits and then fails.
     procedures = read_script(__name__, "durable_commit.sql").format(
         durability_timeout=DURABILITY_TIMEOUT,
         epoch=_EPOCH,

@@ -84,7 +84,8 @@ def _settings(site: Site) -> Iterator[Use]:
         if path[:2] == ("openstack", "keystone") and path[-1] == "key_repository":
             yield place, text, _key_directory
         if path[0] == "galera" and path[-1].replace("-", "_") == "wsrep_sst_receive_address":
-            # The host becomes a part of sockopt, which the SST script gives to eval.
+            # The host in this address becomes a part of the variable sockopt, which Galera's SST script passes to the
+            # shell's eval.
             yield place, text, _authority
 
 
@@ -105,7 +106,7 @@ def _plain_path(text: str) -> str:
 
 
 def _socket(text: str) -> str:
-    # sun_path has 108 bytes, and HAProxy first binds PATH.PID.tmp.
+    # A socket's path (sun_path) is limited to 108 bytes, and HAProxy first binds the longer path PATH.PID.tmp.
     if len(text) > 95 or text.endswith("/"):
         raise Unquotable("must name a file in at most 95 characters, because it is a UNIX socket")
     return _plain_path(text)

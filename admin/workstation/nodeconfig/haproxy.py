@@ -21,7 +21,7 @@ from quorate.lib.system.addresses import excludes, split_port
 
 CONFIGURATION = "/etc/haproxy/haproxy.cfg"
 _ADMIN_SOCKET = "/run/haproxy/admin.sock"
-"""``quorate deploy`` and the guides' commands use this one, so it exists even if the agent has another."""
+"""The admin socket that ``quorate deploy`` and the guides use. It exists even if the agent uses another socket."""
 
 _BIND = re.compile(
     r" +bind ([\[\]\da-f.:]+:\d+) (maxconn \d+(?: transparent)?(?: ssl crt /[\w./+@-]+)?)"
@@ -34,7 +34,7 @@ _MAXCONN_STEP = 8000
 _HARD_STOP_MINUTES = 60
 _HARD_STOP_SPACING_MINUTES = 10
 _BROKER_PARTS = 8
-"""The hypervisors' short checks get one of this many parts of the brokers' share of maxconn, and AMQP gets the rest."""
+"""The brokers' share of maxconn has this many parts: one for the hypervisors' health checks, and the rest for AMQP."""
 
 
 def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
@@ -53,7 +53,8 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
             )
         if service.uses_tls and site.frontend.addresses and not site.certificate:
             raise Problem(f"frontend: {service.name} uses TLS, but HAProxy would serve plain HTTP; set 'certificate'")
-    # The database stays off the front end addresses, unless a client has no proxy on its own node.
+    # HAProxy offers the database only on the loopback address, unless a service that uses the database runs on a node
+    # without HAProxy. Then HAProxy also offers it on the internal front end address.
     remote_clients = any(
         service.databases and service.hosts.keys() - site.proxy_hosts for service in site.services.values()
     )
@@ -67,7 +68,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         ]
         for service in http
     }
-    # The sentinels send requests to these through each floating address.
+    # The services to which the sentinels send test requests through each floating address.
     tested = {
         service.name
         for service in http
@@ -141,7 +142,8 @@ def _hard_stop_after(site: Site, host: Host) -> str:
     """Return how long the old worker of *host* keeps its connections after a reload. Each host has another time.
 
     AMQP connections never end, so each reload would otherwise leave a worker that the sentinel cannot steer.
-    A deployment reloads the last node first. That one has the shortest time, so a slow deployment widens the gaps.
+    A deployment reloads the last node first. That node has the shortest time, so a slow deployment only increases the
+    intervals at which the old workers close their connections.
     """
     position = list(reversed(site.proxy_hosts)).index(host.name)
     return f"{_HARD_STOP_MINUTES + position * _HARD_STOP_SPACING_MINUTES}m"

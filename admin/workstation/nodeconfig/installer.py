@@ -20,7 +20,8 @@ def install_script(host: str, files: Sequence[ConfigFile]) -> bytes:
     """
     inspected = sorted({path for file in files for path in (file.key_store or file.path, file.overrides) if path})
     for outer, inner in permutations(inspected, 2):
-        # The script's copy of the outer one could contain a service account's link.
+        # If one path were inside another, the script's copy of the outer path could contain a service account's
+        # symbolic link.
         if inner.startswith(f"{outer}/"):
             raise Problem(f"cannot render {inner} for {host}: it is inside {outer}, which is replaced as a whole")
     for file in files:

@@ -9,7 +9,10 @@ from quorate.admin.workstation.nodeconfig.site import Host, Site
 from quorate.admin.workstation.nodeconfig.templating import render_template
 
 NDB_RULE = "/etc/logrotate.d/60-quorate-ndb"
-"""It must sort before the rules of MariaDB and MySQL, because ``ignoreduplicates`` applies only to later matches."""
+"""The file's name must sort before the logrotate rules of MariaDB and MySQL.
+
+``ignoreduplicates`` applies only to rules that are read later.
+"""
 
 
 def files(site: Site, host: Host) -> Iterator[ConfigFile]:

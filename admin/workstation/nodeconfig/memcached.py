@@ -43,9 +43,11 @@ def keystone_options(site: Site, secrets: Secrets) -> dict[str, str]:
         "memcache_servers": _servers(site),
         "memcache_socket_timeout": "0.5",
         "memcache_dead_retry": _DEAD_RETRY,
-        # While the clients disagree about which servers are up, one of them can miss an invalidation.
+        # Keep cache entries for only a short time: while the Keystone instances disagree about which memcached servers
+        # are up, an instance can miss an invalidation.
         "expiration_time": "30",
-        # oslo.cache supports SASL and TLS only with clients that stall or fail while a server is down.
+        # Encrypt the cache entries, because oslo.cache supports SASL and TLS only with clients that stall or fail while
+        # a server is down.
         "proxies": f"{_KEYSTONE_MODULE}.Encrypted",
         "quorate_secret_key": secrets.password("keystone-cache-key", forbidden="\\\"'$"),
     }
@@ -57,7 +59,7 @@ def authtoken_options(site: Site, secrets: Secrets) -> dict[str, str]:
         "memcached_servers": _servers(site),
         "memcache_pool_socket_timeout": "1",
         "memcache_pool_dead_retry": _DEAD_RETRY,
-        # This also derives the names of the entries from the secret key.
+        # With ENCRYPT, the names of the cache entries are also derived from the secret key.
         "memcache_security_strategy": "ENCRYPT",
         "memcache_secret_key": secrets.password("memcache-secret-key", forbidden="\\\"'$"),
     }

@@ -15,7 +15,7 @@ class ConfigFile:
     file refers to, which is created if it is missing. *precondition* is shell code that ``install.sh`` runs before it
     changes anything. It calls ``fail MESSAGE`` if the file would separate the node from its cluster or its data.
 
-    *overrides* is the path of a file over whose settings these take precedence. A file with a password must not be
+    *overrides* is the path of another file, whose settings this file overrides. A file with a password must not be
     readable by others, because ``install.sh`` looks for passwords in use only in such files.
 
     *read_by* names the agents of the services that must restart to see a change of the file. *checker* is

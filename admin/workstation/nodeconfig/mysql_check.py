@@ -14,7 +14,10 @@ from typing import ClassVar
 from quorate.lib.probes.haproxy import CHECK_USER
 
 CHECK_CONNECTIONS = 32
-"""The limit for each proxy's account. A check needs one, but each check of a hung server may leave one behind."""
+"""The connection limit of the database account for a proxy's health checks.
+
+A check needs one connection, but each check of a hung server may leave its connection open.
+"""
 
 # CLIENT_LONG_PASSWORD, CLIENT_PROTOCOL_41 and CLIENT_SECURE_CONNECTION
 _CAPABILITIES = 0x00000001 | 0x00000200 | 0x00008000
@@ -63,7 +66,8 @@ class StatusCheck:
 CHECKS = {
     # Synced (4), or Donor/Desynced (2): a donor may be the only node still serving.
     "galera": StatusCheck(_NATIVE, "wsrep_local_state", "01(34|32)"),
-    # Any number but 0. MySQL 9 has removed mysql_native_password.
+    # Any number of ready data nodes but 0 is healthy. The login method differs, because MySQL 9 has removed
+    # mysql_native_password.
     "ndb-sql": StatusCheck("caching_sha2_password", "Ndb_number_of_ready_data_nodes", "0[1-3]3[1-9]"),
 }
 

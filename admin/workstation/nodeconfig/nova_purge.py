@@ -20,7 +20,7 @@ SCRIPT = "/usr/local/sbin/quorate-nova-purge"
 
 _MINUTES_PER_DAY = 24 * 60
 _FIRST_RUN = 3 * 60
-"""Minutes after midnight in UTC."""
+"""The time of the day's first purge, in minutes after midnight UTC."""
 _MAX_MINUTES = 60
 
 
@@ -34,7 +34,7 @@ def files(site: Site, host: Host) -> Iterator[ConfigFile]:
     api = site.on(host, "nova-api")
     if api is None:
         return
-    # An installation removes no file. So this one is always rendered, and turns off a timer that is left over.
+    # install.sh removes no file. So this file is always rendered, and can turn off a timer from an earlier deployment.
     yield ConfigFile(SETTINGS, render_template("nova-purge.default", days=site.config.nova_purge_days))
     names = hosts(site)
     if not names:

@@ -7,7 +7,17 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from urllib.parse import quote
 
-from quorate.admin.workstation.nodeconfig import amqp_proxy, database, declarations, memcached, rabbitmq, sizing, tls
+from quorate.admin.workstation.nodeconfig import (
+    amqp_proxy,
+    database,
+    declarations,
+    glance,
+    memcached,
+    policies,
+    rabbitmq,
+    sizing,
+    tls,
+)
 from quorate.admin.workstation.nodeconfig.model import ConfigFile, read_by
 from quorate.admin.workstation.nodeconfig.quoting import oslo_literal
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
@@ -30,10 +40,10 @@ HYPERVISOR_ACCOUNT = "hypervisor"
 """Takes the place of a project's name in the hypervisors' login to Keystone."""
 TRUSTEES = ("heat",)
 """The projects whose Keystone user cannot be replaced, because the users' trusts refer to it."""
-# heat-engine starts only with these (heat.common.config.startup_sanity_check).
+# The key lengths with which heat-engine starts (heat.common.config.startup_sanity_check).
 _HEAT_KEY_LENGTHS = (16, 24, 32)
 _HORIZON_OVERRIDES = "openstack_dashboard.local.quorate_overrides"
-# oslo.messaging ignores the options that it does not know. Debian 12's has only the first and the last.
+# The options for quorum queues. Debian 12's oslo.messaging knows only the first and the last, and ignores the others.
 _QUORUM_QUEUES = {
     "rabbit_quorum_queue": "true",
     "rabbit_transient_quorum_queue": "true",
@@ -47,7 +57,10 @@ _RECYCLE_TIME = "30"
 _AUTH_PLUGIN = "quorate_password"
 """See :mod:`quorate.admin.installer.auth_plugin`."""
 _SERVICE_USER = {"send_service_user_token": "true", "timeout": "30"}
-"""Without this token, Cinder refuses to detach a volume (CVE-2023-2088), and a user's token expires in long tasks."""
+"""The options for sending a service token.
+
+Without a service token, Cinder refuses to detach a volume (CVE-2023-2088), and a user's token expires in long tasks.
+"""
 _DEFAULT_OPTIONS: dict[str, Sections] = {
     "ceilometer": {"service_credentials": {"interface": "internalURL"}},
     # Debian 12 has no service that moves a network away from a dead agent.
@@ -68,30 +81,21 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
                 yield _unit_file(service, service.agent.default_unit)
     for project, services in projects.items():
         sections = _sections(site, host, services, secrets)
+        if project == "glance" and site.tls_everywhere and services[0].serves_our_certificate:
+            yield from glance.tls_files(services[0], sections["paste_deploy"], _tls_directory(project))
+            sections["paste_deploy"]["config_file"] = glance.PASTE_FILE
+        yield from policies.files(site, services)
         content = render_template("oslo.conf", sections=sections)
         names = tuple(service.name for service in services)
         for config, user in {service.parameters["config"]: service.parameters["user"] for service in services}.items():
             path = f"{config}.d/{FRAGMENT}"
-            check = render_template("heat-key.sh", config=config, path=path, user=user) if project == "heat" else b""
-            for (section, option), secret in declarations.shared_secrets(site, project).items():
-                check += render_template(
-                    "shared-secret.sh",
-                    config=config,
-                    path=path,
-                    user=user,
-                    section=section,
-                    option=option,
-                    secret=secret,
-                )
-            if sections.get("keystone_authtoken", {}).get("auth_type") == _AUTH_PLUGIN:
-                check += render_template("auth-plugin.sh", path=path)
             yield ConfigFile(
                 path,
                 content,
                 owner="root",
                 group=user,
                 mode=0o640,
-                precondition=check.decode(),
+                precondition=_fragment_checks(site, project, sections, config=config, user=user),
                 overrides=config,
                 read_by=names,
             )
@@ -102,6 +106,19 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
                 yield from key_repository(site, section, secrets)
     if dashboard := site.on(host, "dashboard"):
         yield from read_by(["dashboard"], _dashboard_files(site, host, dashboard, secrets))
+
+
+def _fragment_checks(site: Site, project: str, sections: Sections, *, config: str, user: str) -> str:
+    """Return the shell code with which install.sh checks that the fragment for *config* suits the node."""
+    path = f"{config}.d/{FRAGMENT}"
+    check = render_template("heat-key.sh", config=config, path=path, user=user) if project == "heat" else b""
+    for (section, option), secret in declarations.shared_secrets(site, project).items():
+        check += render_template(
+            "shared-secret.sh", config=config, path=path, user=user, section=section, option=option, secret=secret
+        )
+    if sections.get("keystone_authtoken", {}).get("auth_type") == _AUTH_PLUGIN:
+        check += render_template("auth-plugin.sh", path=path)
+    return check.decode()
 
 
 def key_repository(site: Site, section: str, secrets: Secrets) -> Iterator[ConfigFile]:
@@ -163,7 +180,7 @@ def _console_sections(site: Site) -> Sections:
     proxy = site.services.get("nova-novncproxy")
     if proxy is None:
         return {}
-    # The internal address is not for users.
+    # Users reach the console proxy at its public address, and never at the internal one.
     location = site.catalog_endpoints(proxy)["public"] if site.frontend.addresses else site.external_endpoint(proxy)
     vnc = {
         "enabled": "true",
@@ -264,7 +281,7 @@ def _declared_sections(site: Site, host: Host, service: Deployed, secrets: Secre
     url = _first_database_url(site, host, service, secrets)
     if url and declarations.may_need_old_options(service):
         section, option = declarations.OLD_DATABASE_OPTION
-        # The second is the former name of connection_recycle_time.
+        # sql_idle_timeout is the former name of connection_recycle_time.
         sections[section] = {option: url, "sql_idle_timeout": _RECYCLE_TIME}
     for section, option, value in service.agent.settings:
         place = f"services.{service.name}.settings.{section}.{option}"
@@ -306,10 +323,11 @@ def _service_sections(site: Site, host: Host, service: Deployed, secrets: Secret
     if service.name == "nova-metadata":
         # With Debian's empty secret, any client could read any server's metadata.
         return {"neutron": {"service_metadata_proxy": "true", **_metadata_secret(secrets)}}
-    # The agent's ping works without this option, but the daemon would log an error for each.
+    # The resource agent's RPC ping works without this option, but the daemon would log an error for each ping.
     options = {"rpc_ping_enabled": "true"} if getattr(agent, "topic", "") else {}
     if service.project == "heat":
-        # Also without an engine, or install.sh would take this node for one that uses the default key.
+        # Render the key even on a node without heat-engine. Otherwise install.sh would conclude that this node uses
+        # Heat's default key.
         options["auth_encryption_key"] = _heat_key(secrets)
     return {"DEFAULT": options}
 
@@ -362,8 +380,8 @@ def _messaging_sections(site: Site, client: Host | None, secrets: Secrets) -> Se
     options = {"kombu_reconnect_delay": "0.5", "heartbeat_timeout_threshold": "15", "rabbit_interval_max": "5"}
     servers = amqp_proxy.servers_for(site, client)
     if len(servers) == 1:
-        # Kombu then sleeps after every attempt: 1 s, 3 s, 5 s and so on. With a lower limit, a thousand hypervisors
-        # leave a busy broker no time for its failover.
+        # With only one server, Kombu sleeps after every attempt: 1 s, 3 s, 5 s and so on, up to this limit. With a
+        # lower limit, the reconnections of a thousand hypervisors leave a busy broker no time for its failover.
         options["rabbit_interval_max"] = "15"
     if rabbitmq.uses_quorum_queues(site, secrets):
         options |= _QUORUM_QUEUES
@@ -405,8 +423,8 @@ def _client_sections(site: Site, project: str, locate: Locate, secrets: Secrets)
     if project == "nova":
         return _nova_clients(site, login, locate)
     if project == "cinder":
-        glance = {"glance_catalog_info": "image::internalURL", **_unless_empty("glance_ca_certificates_file", ca_file)}
-        return {"DEFAULT": glance, "service_user": login | _SERVICE_USER, "nova": login | {"interface": "internal"}}
+        images = {"glance_catalog_info": "image::internalURL", **_unless_empty("glance_ca_certificates_file", ca_file)}
+        return {"DEFAULT": images, "service_user": login | _SERVICE_USER, "nova": login | {"interface": "internal"}}
     if project == "heat":
         return {"clients": {"endpoint_type": "internalURL", **_unless_empty("ca_file", ca_file)}}
     return {}
@@ -466,7 +484,8 @@ def _database_sections(site: Site, host: Host, service: Deployed, secrets: Secre
 def _url(site: Site, service: Deployed, locate: Locate) -> tuple[str, str]:
     """Return the base URL of *service*, and the CA file that verifies it or ""."""
     location = locate(service)
-    # A client that uses the proxy on its own node also follows the HTTPS URLs in Keystone's catalog.
+    # A client that uses plain HTTP to the proxy on its own node still needs the CA file, because it also follows the
+    # HTTPS URLs in Keystone's catalog.
     for_catalog = CA_FILE if site.tls_everywhere and not (location.tls or site.frontend.certificate) else ""
     return location.url, location.ca_file or for_catalog
 
@@ -503,7 +522,8 @@ def _login(site: Site, project: str, locate: Locate, secrets: Secrets) -> dict[s
 
 def _authtoken(site: Site, host: Host, project: str, secrets: Secrets) -> dict[str, str]:
     login = _login(site, project, partial(site.endpoint, client=host), secrets)
-    # Clients of the other addresses must not depend on the one in the catalog.
+    # With several floating addresses, token validation must not depend on the one address in Keystone's catalog.
+    # Otherwise the clients of all addresses would wait while that address moves.
     avoids_catalog = len(site.frontend.addresses) > 1 and host.name in site.proxy_hosts
     if avoids_catalog or site.cache_hosts:
         login["auth_type"] = _AUTH_PLUGIN

@@ -22,11 +22,22 @@ from quorate.lib.scripts import read_script
 PLAY = "hypervisors.yaml"
 """The Ansible play in ``nodes`` that installs the hypervisors' files."""
 
+FORMAT = 1
+"""The version of the site directory. Increase it if an earlier release would misread a file."""
+
+_FORMAT_FILE = ".format"
+"""The file that records FORMAT. It is stored among the secrets, so that every copy and backup of them includes it.
+
+A site directory of version 0.4.0 lacks this file.
+"""
 _IGNORE = ".gitignore"
 _IGNORE_ALL = b"# Written by `quorate config render`. This directory contains secrets.\n*\n"
-"""Also identifies a ``nodes`` directory as ours, and therefore safe to replace."""
+"""The content of ``.gitignore``. It also marks a ``nodes`` directory as rendered by Quorate, and so safe to replace."""
 _WRITTEN_LAST = ("/0", ".crt", KEY_SECRET)
-"""A site with Corosync's key but without a CA counts as one that was set up without TLS."""
+"""The suffixes of the secrets that are written last.
+
+Corosync's key must follow the CA: a site that has this key but no CA counts as one that was set up without TLS.
+"""
 
 
 def render_to(topology: Topology, directory: Path, *, offline: bool = False) -> tuple[Rendered, list[str]]:
@@ -55,7 +66,7 @@ def render_to(topology: Topology, directory: Path, *, offline: bool = False) -> 
                 _write_nodes(staging / "new", rendered)
                 if HYPERVISORS in rendered.files or topology.compute.settings:
                     _write_play(staging / "new", topology)
-                for name, value in ({_IGNORE: _IGNORE_ALL} | secrets.generated).items():
+                for name, value in ({_IGNORE: _IGNORE_ALL, _FORMAT_FILE: b"%d\n" % FORMAT} | secrets.generated).items():
                     if name not in existing:
                         _add_secret(store / name, value, undo)
                     elif name in secrets.generated:
@@ -80,7 +91,7 @@ def replace_secrets(directory: Path, values: Mapping[str, bytes]) -> None:
     staging = directory / ".new-secrets"
     existing = read_secrets(store)
     changed = [name for name, value in values.items() if existing.get(name) != value]
-    removed = existing.keys() - values.keys()
+    removed = existing.keys() - values.keys() - {_FORMAT_FILE}
     if staging.exists():
         shutil.rmtree(staging)
     with ExitStack() as undo:
@@ -124,10 +135,27 @@ def _require_ours(nodes: Path) -> None:
 
 
 def read_secrets(store: Path) -> dict[str, bytes]:
-    """Return the files in the secrets directory *store*, which need not exist, by relative name. Raises OSError."""
+    """Return the files in the secrets directory *store*, which need not exist, by relative name.
+
+    Raises OSError, or Problem if a later release has written the site. Every use of a site begins with this function.
+    """
+    _require_known_format(store / _FORMAT_FILE)
     entries = list(store.iterdir()) if store.exists() else []
     paths = [path for entry in entries for path in (entry.iterdir() if entry.is_dir() else [entry])]
     return {str(path.relative_to(store)): path.read_bytes() for path in paths if path.is_file()}
+
+
+def _require_known_format(path: Path) -> None:
+    if not path.exists():
+        return
+    text = path.read_bytes().strip()
+    if not (text.isdigit() and len(text) < 10):
+        raise Problem(f"{path} must contain the version of the site directory, such as {FORMAT}. Restore that file")
+    if int(text) > FORMAT:
+        raise Problem(
+            f"the site directory {path.parent.parent} has format {int(text)}, but this Quorate reads only up to "
+            f"{FORMAT}, so nothing was changed. Update Quorate on this workstation"
+        )
 
 
 def _restrict(store: Path, existing: dict[str, bytes]) -> None:

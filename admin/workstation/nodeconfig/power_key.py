@@ -1,4 +1,4 @@
-"""The setting that keeps a fence device from beginning a clean shutdown of a node."""
+"""Make systemd-logind ignore the power key, so that a fence device does not begin a clean shutdown of a node."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ from quorate.admin.workstation.nodeconfig.templating import render_template
 
 PATH = "/etc/systemd/logind.conf.d/60-quorate.conf"
 _HYPERVISOR_AGENT = re.compile(r"fence_(pve|vbox|virsh|virt|vmware\w*|xenapi|xvm)")
-"""These destroy a virtual machine at once. Its hypervisor needs the power key for an ordinary shutdown."""
+"""The fence agents that destroy a virtual machine without pressing its power key.
+
+Such a machine must still obey the power key, which its hypervisor uses for an ordinary shutdown.
+"""
 
 
 def files(site: Site, host: Host) -> Iterator[ConfigFile]:

@@ -13,9 +13,12 @@ import string
 from quorate.lib.errors import Problem
 
 _OPTION_FILE_LIMIT = 3500
-"""MariaDB reads 4096 bytes at a time, and takes the rest of a longer line for another option."""
+"""The maximum length of a value in an option file.
+
+MariaDB reads 4096 bytes at a time, and takes the rest of a longer line for another option.
+"""
 _COROSYNC_LIMIT = 400
-"""Corosync refuses a line of 512 bytes."""
+"""The maximum length of a value in corosync.conf. Corosync refuses a line of 512 bytes."""
 _OSLO_REFERENCE = re.compile(r"\$\$|\$([a-z_][\w.]*)", re.IGNORECASE)
 _COMMON_OSLO_REFERENCES = ("my_ip", "host", "state_path", "instances_path", "pybasedir", "bindir")
 """The options to which the projects' installation guides and sample files refer."""
@@ -31,7 +34,7 @@ def shell(text: str) -> str:
 
 
 def plain_word(text: str) -> str:
-    """Return *text* for a reader that no quotes can protect it from, or for several readers with different rules.
+    """Return *text* unquoted, for a program that ignores quotes, or for programs with different quoting rules.
 
     Debian's init scripts split and glob ``$DAEMON_ARGS`` after the shell has removed the quotes. uWSGI splits
     ``$PYARGV`` again, and expands ``$(...)``, ``@(...)`` and ``%`` in it. HAProxy expands ``$`` in an address even

@@ -20,12 +20,16 @@ from quorate.lib.system.addresses import numeric
 AMQP_USER = "openstack"
 HYPERVISOR_USER = "hypervisor"
 _CONTROLLER_TOPICS = r"(conductor|scheduler|q-(\w+-)?plugin|q-server-|cinder|heat|engine)"
-# A hypervisor's permissions, as patterns. They name what is refused, because any driver can add topics of its own.
+# A hypervisor's permissions in RabbitMQ, as regular expressions. They list the forbidden names instead of the allowed
+# ones, because any driver can add its own topics.
 HYPERVISOR_DECLARES = rf"^(?!{_CONTROLLER_TOPICS}(?!_fanout$))"
-"""It cannot create, bind or delete the controllers' queues. To send a fanout, it declares that exchange."""
+"""The names that a hypervisor may create, bind or delete.
+
+The controllers' queues are excluded. Their fanout exchanges are allowed, because a sender declares the exchange.
+"""
 HYPERVISOR_CONSUMES = rf"^(?!{_CONTROLLER_TOPICS}|(versioned_)?notifications\.)"
 HYPERVISOR_SUBSCRIBES = rf"^(?!{_CONTROLLER_TOPICS}|[#*])"
-"""The routing keys with which it can bind a queue to the exchanges in SHARED_EXCHANGES."""
+"""The routing keys with which a hypervisor can bind a queue to the exchanges in SHARED_EXCHANGES."""
 SHARED_EXCHANGES = ("nova", "neutron", "openstack")
 # The rabbitmq.conf of RabbitMQ 3.10 cannot escape a comment, a quote or a $(substitution). oslo.messaging 14 passes a
 # slash to kombu without encoding it again.
@@ -35,8 +39,9 @@ _INETRC = "/etc/rabbitmq/erl_inetrc"
 _TLS = "/etc/rabbitmq/quorate-tls"
 _EPMD_SOCKET = "/etc/systemd/system/epmd.socket.d/60-quorate.conf"
 # oslo.messaging gives its streams a maximum age, but RabbitMQ deletes only whole segments, of 500 MB or 256,000 chunks.
-# Unlike the policy key stream-max-segment-size-bytes, this also reaches existing streams, and displaces no other
-# policy. See init() in osiris_log.erl, and update_config() in rabbit_stream_coordinator.erl of RabbitMQ 4.0.
+# So make the segments smaller. Unlike the policy key stream-max-segment-size-bytes, this Erlang flag also reaches
+# existing streams, and displaces no other policy. See init() in osiris_log.erl, and update_config() in
+# rabbit_stream_coordinator.erl of RabbitMQ 4.0.
 _SMALL_SEGMENTS = "-osiris max_segment_size_chunks 2000"
 
 
@@ -58,8 +63,9 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     settings = {
         **_listeners(site, broker, host),
         "distribution.listener.interface": host.address,
-        # A client abandons a connection after 5 s. From a longer queue, a busy broker accepts only abandoned ones.
-        # A proxy retries when the queue is full, whereas a direct consumer would stall.
+        # Keep the backlog short behind a proxy. A client abandons a connection after 5 s, so with a long backlog, a
+        # busy broker would accept only abandoned connections. A proxy retries when the backlog is full. A consumer that
+        # connects directly would stall instead, and therefore gets the long backlog.
         "tcp_listen_options.backlog": "128" if site.manages_brokers else "4096",
         # Each worker runs one Mnesia transaction, and mostly waits for the peers. A failover needs several for every
         # queue. The default is one worker for each core.
@@ -144,7 +150,7 @@ def _listeners(site: Site, broker: Deployed, host: Host) -> dict[str, str]:
         "ssl_options.cacertfile": f"{_TLS}/ca.pem",
         "ssl_options.certfile": f"{_TLS}/node.crt",
         "ssl_options.keyfile": f"{_TLS}/node.key",
-        # Clients log in with a password.
+        # Do not ask for a client certificate, because clients log in with a password.
         "ssl_options.verify": "verify_none",
         "ssl_options.fail_if_no_peer_cert": "false",
     }
@@ -152,7 +158,7 @@ def _listeners(site: Site, broker: Deployed, host: Host) -> dict[str, str]:
 
 def _distribution_files(host: Host, secrets: Secrets, user: str) -> Iterator[ConfigFile]:
     authority = Authority(secrets, "erlang-tls", mutual=True)
-    # Erlang verifies the host part of the node name.
+    # The certificate has the host's name, because Erlang verifies the host part of the node name.
     certificate, key = authority.identity(host.name, [host.name])
     yield ConfigFile(f"{_TLS}/erlang-ca.pem", authority.trusted)
     yield ConfigFile(f"{_TLS}/erlang.crt", certificate)
@@ -166,7 +172,11 @@ def login(secrets: Secrets) -> tuple[str, str]:
 
 
 def hypervisor_login(site: Site, secrets: Secrets) -> tuple[str, str]:
-    """Return the user and the password of the hypervisors. Under another agent, the broker may lose added users."""
+    """Return the user and the password of the hypervisors.
+
+    If the broker does not run under Quorate's agent, it may lose added users, so the hypervisors get the services'
+    login.
+    """
     if not site.manages_brokers:
         return login(secrets)
     return secrets.account(HYPERVISOR_USER), secrets.password("hypervisor-amqp-password", forbidden=_NOT_IN_PASSWORDS)
@@ -181,7 +191,8 @@ def _environment(site: Site, broker: Deployed, host: Host) -> dict[str, str]:
     variables = {
         "NODENAME": f"{broker.parameters['nodename']}@{host.name}",
         "DIST_PORT": broker.parameters["distribution_port"],
-        # For an epmd that Erlang starts itself, which happens without systemd. It adds the loopback addresses.
+        # The listen address of an epmd that Erlang starts itself, which happens without systemd. epmd adds the loopback
+        # addresses.
         "ERL_EPMD_ADDRESS": host.address,
     }
     if "." in host.name:

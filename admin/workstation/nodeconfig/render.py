@@ -33,7 +33,7 @@ from quorate.cib.topology.model import Topology
 from quorate.lib.errors import Problem
 
 HYPERVISORS = "all-hypervisors"
-"""Stands in for a host name. Its files are the same for every hypervisor, whether or not the topology lists it."""
+"""The host name under which the files for all hypervisors are rendered, including those that the topology omits."""
 
 _PATH = re.compile(r"(/(?!\.\.?(/|$))[^/]+){2,}")
 

@@ -23,7 +23,7 @@ ANY_BROKER = "rabbitmq-version-unknown"
 """This file exists in a site that was first rendered without its machines. Its queues must suit every version."""
 
 _COROSYNC_KEY_SIZES = range(128, 4097)
-"""Bytes, as accepted by ``corosync-keygen --size``."""
+"""The sizes of a Corosync key in bytes, as accepted by ``corosync-keygen --size``."""
 
 
 class Secrets:
@@ -45,7 +45,7 @@ class Secrets:
 
     @property
     def generation(self) -> int:
-        """The number of the services' accounts, from 1. Each rotation of the passwords creates new accounts."""
+        """The generation of the services' accounts, from 1. Each rotation of the passwords creates new accounts."""
         return self._number(GENERATION) if GENERATION in self._values else 1
 
     @property

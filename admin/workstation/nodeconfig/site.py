@@ -165,7 +165,7 @@ class Site:
     def listen_address(self, service: Deployed, host: Host) -> str:
         """Return the address on which *service* accepts its clients on *host*.
 
-        That is the node's own, so that nothing but HAProxy answers on a public or floating address. A service that
+        The address is the node's own, so that only HAProxy answers on a public or floating address. A service that
         serves floating addresses itself needs the wildcard, because they come and go while it runs.
         """
         if service.name in self.frontend.serves and service.name not in self.proxied:
@@ -216,7 +216,8 @@ class Site:
             return {"public": external if has_alias else local, "internal": local}
         first = frontend.addresses[0][1]
         name = frontend.names[0] if frontend.names else bracketed(dict(frontend.addresses).get("public", first))
-        # Tokens are validated through the internal endpoint, so it avoids DNS unless a certificate needs a name.
+        # Tokens are validated through the internal endpoint, so its URL has an IP address and does not depend on DNS,
+        # unless a certificate needs a host name.
         address = bracketed(self.internal_address or first)
         return {
             "public": external if has_alias else external._replace(server=f"{name}:{port}"),

@@ -12,11 +12,18 @@ from quorate.admin.workstation.nodeconfig.site import Deployed, Site
 from quorate.cib.topology.workers import DEFAULT
 
 MAX_CONNECTIONS = 28672
-"""Debian's mariadb.service may open 32768 files, and needs some for its tables. The agents' own limit is higher."""
+"""The highest max_connections.
+
+Debian's mariadb.service may open 32768 files, and needs some of them for its tables. The agents' own limit on open
+files is higher.
+"""
 _CONNECTION_STEP = 4096
-"""An unused connection costs almost nothing, but each change of the limit restarts the database servers."""
+"""The step to which the connection limit is rounded up.
+
+An unused connection costs almost nothing, but each change of the limit restarts the database servers.
+"""
 _SPARE_CONNECTIONS = 200
-"""For health checks, migrations and operators."""
+"""The database connections that are reserved for health checks, migrations and operators."""
 _WORKER_MIB = 256
 # The defaults of oslo.db.
 _POOL_SIZE = 5
@@ -48,7 +55,8 @@ def machine_size(secrets: Secrets, host: str) -> MachineSize | None:
 def with_machine_sizes(secrets: Secrets, sizes: Mapping[str, MachineSize]) -> dict[str, bytes]:
     """Return the values of *secrets* with the measured *sizes*, by host. Raises Problem for an invalid record.
 
-    The usable memory differs a little between boots. That must restart nothing, so a tenth is ignored.
+    The usable memory differs a little between boots. That must not restart a service, so a difference of up to a tenth
+    is ignored.
     """
     values = secrets.values
     for host, size in sizes.items():

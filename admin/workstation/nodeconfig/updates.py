@@ -10,7 +10,7 @@ from quorate.admin.workstation.nodeconfig.site import Deployed, Host, Site
 from quorate.admin.workstation.nodeconfig.templating import render_template
 from quorate.agents import registry
 from quorate.agents.equivalents import service_of_type
-from quorate.cib.generate.model import Primitive
+from quorate.cib.generate.model import GeneratedPrimitive
 from quorate.cib.topology.placement import allowed_nodes
 from quorate.lib.system.systemd import is_service_name
 
@@ -42,7 +42,7 @@ def _runs_in_apache(service: Deployed) -> bool:
     return has_own_config or "/apache2" in service.parameters.get("binary", "")
 
 
-def _unit_of(primitive: Primitive) -> str:
+def _unit_of(primitive: GeneratedPrimitive) -> str:
     """Return the systemd unit of the service that *primitive* manages, or "" if none is known."""
     if primitive.standard in ("systemd", "service", "lsb"):
         return primitive.type

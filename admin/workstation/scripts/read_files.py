@@ -67,7 +67,8 @@ def main() -> None:
                 data = file.read(size - cut)
                 budget -= len(data)
                 if cut > start:
-                    # Half a line could have a secret without the name by which it is recognised.
+                    # Drop the partial first line, which could have a secret without the name by which the secret is
+                    # recognised.
                     data = b"(earlier lines were left out)\n" + data.partition(b"\n")[2]
                 result[path] = data.decode("utf-8", "replace")
     print(json.dumps(result))

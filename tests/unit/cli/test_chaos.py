@@ -169,7 +169,7 @@ def test_existing_lab_settings_are_reused_unless_overridden(
     options: list[str], release: int, source: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("QUORATE_STATE", str(tmp_path / "state"))
-    state.write("mine", state.Record(13))
+    state.write("mine", state.CreationRecord(13))
     state.save_topology("mine", paths.DEFAULT_TOPOLOGY.read_text())
     (tmp_path / "mine.yaml").write_text(paths.DEFAULT_TOPOLOGY.read_text())
     monkeypatch.chdir(tmp_path)

@@ -22,15 +22,20 @@ import msgspec
 
 from quorate.lib.errors import Failed, Problem
 
+FORMAT = 1
 MANIFEST = "manifest.json"
 CHECKSUMS = "SHA256SUMS"
 SECRETS = "secrets/"
 DATABASE = "database/"
 CHUNK = 8 << 20
-"""The bytes that are handled at a time."""
+"""The size in bytes of the chunks in which the archive is read and written."""
 
 _MAX_MEMBERS = 10_000
 _PartName = Annotated[str, msgspec.Meta(pattern=r"\A[A-Za-z0-9_][A-Za-z0-9_.-]{0,254}\Z")]
+
+
+class _Version(msgspec.Struct):
+    format: int = FORMAT
 
 
 class Manifest(msgspec.Struct, frozen=True, kw_only=True):
@@ -41,7 +46,7 @@ class Manifest(msgspec.Struct, frozen=True, kw_only=True):
         system: The nodes' distribution and release, which decide the versions of the schemas.
         database: The name of the SQL servers' agent.
         projects: The OpenStack projects that had a database.
-        addresses: Those of the nodes.
+        addresses: The IP addresses of the nodes.
         requires_tls: Whether the topology had ``tls: all``.
         parts, details: See :class:`.engine.RestoreJob`.
     """
@@ -120,7 +125,10 @@ def _require_unused(path: Path) -> None:
 
 
 def _publish(temporary: Path, path: Path) -> None:
-    """Give the finished archive its name. Unlike a rename, a link fails if another file has taken that meanwhile."""
+    """Give the finished archive its final name.
+
+    Unlike a rename, a hard link fails if another file has taken that name meanwhile.
+    """
     try:
         os.link(temporary, path)
     except OSError:
@@ -147,6 +155,8 @@ class Archive:
             checksums = self._read(CHECKSUMS)
             self.digests = {name: self._digest(name) for name in self._members if name != CHECKSUMS}
             _require_checksums(self.digests, checksums)
+            if (version := msgspec.json.decode(self._read(MANIFEST), type=_Version).format) > FORMAT:
+                raise ValueError(f"it has format {version}, but this Quorate reads only up to {FORMAT}. Update Quorate")
             self.manifest = msgspec.json.decode(self._read(MANIFEST), type=Manifest)
             for name in self.manifest.parts:
                 if DATABASE + name not in self._members:
@@ -203,7 +213,7 @@ def _list_members(path: Path) -> dict[str, tarfile.TarInfo]:
                     raise ValueError(f"it has more than {_MAX_MEMBERS} members")
                 if name.startswith("/") or ".." in name.split("/"):
                     raise ValueError(f"the path {name[:100]!r} leads outside the archive")
-                # tar adds these if an operator packs the files again.
+                # Skip directory entries, which tar adds if an operator packs the files again.
                 if member.isdir():
                     continue
                 if not member.isfile() or member.issparse() or member.size < 0:

@@ -14,7 +14,7 @@ from quorate.admin.workstation.deploy.steps import Step
 OUTGOING = "/var/backups/quorate-outgoing"
 """The directory on each node for the parts of a new backup. Only root can enter it. It is removed afterwards."""
 INCOMING = "/var/backups/quorate-incoming"
-"""The same for the parts of the backup that is being restored. It is removed when the restore has finished."""
+"""The directory on each node for the parts of the backup to restore. It is removed when the restore has finished."""
 
 
 @dataclass(frozen=True)
@@ -65,7 +65,7 @@ class RestoreJob:
     Attributes:
         id: Letters, digits and hyphens, for the name of the kept data. It stays the same when the restore is resumed.
         parts: The unpacked size in bytes of each part, by its name.
-        details: Those of the :class:`Dump`. They are untrusted, as is the content of the parts.
+        details: The *details* of the :class:`Dump`. They are untrusted, as is the content of the parts.
         stop_database, start_database: Stop or start the SQL servers on all nodes, and wait for that.
     """
 
@@ -86,7 +86,7 @@ class RestorePlan:
     Attributes:
         uploads: The names of the parts that each node needs in INCOMING.
         space: What the steps need besides the uploads. Needs on the same file system are added up.
-        staging: A new restore first discards what an earlier one has left there.
+        staging: The directory for unpacking. A new restore first discards what an earlier restore has left there.
         prepare: The steps that run while the cluster serves. They unpack and test the backup.
         replace: The steps that run while the database's clients are stopped. They keep the present data, and end with
             a database that serves the backup's. The caller then sets the accounts' passwords.

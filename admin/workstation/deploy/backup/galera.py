@@ -47,7 +47,7 @@ MARKERS = (
     state.LAST_CLUSTER,
     state.LAST_VIEW,
 )
-"""The agent's files beside the datadir. They describe the present data, and so are put aside with it."""
+"""The agent's state files beside the datadir. They describe the present data, and so are set aside with that data."""
 
 _STATUS_TIMEOUT = 30
 _STATUS = (
@@ -78,7 +78,7 @@ class Galera:
         if not clients:
             raise Failed("no Galera member is Synced, so no backup was made. See `quorate status`")
         ready = self._ready_members().intersection(clients) or set(clients)
-        # Of the members without clients, the last is also the last to get them after a failure.
+        # Among the members without clients, prefer the last one: the proxies fail over to it last.
         backwards = reversed(clients)
         candidates = sorted(backwards, key=lambda node: (node not in ready, clients[node]))
         failures = []
@@ -87,7 +87,7 @@ class Galera:
             try:
                 return Dump([self._copy(node, may_desync=bool(ready))], details={})
             except TimedOut:
-                # The next member would need as long.
+                # Do not try the next member, which would time out too.
                 raise
             except Failed as failure:
                 failures.append(str(failure))
@@ -97,7 +97,7 @@ class Galera:
         raise Failed(f"no Galera member could make the backup. {failures[0]}")
 
     def _copy(self, node: str, *, may_desync: bool) -> Part:
-        # This includes the redo log and the gcache, for which a restored server needs room too.
+        # The size of the datadir includes the redo log and the gcache, for which a restored server needs room too.
         size = transfer.size_of(self._cluster, node, self._datadir)
         transfer.require_space(self._cluster, [Space(node, OUTGOING, size)])
         transfer.make_empty(self._cluster, [node], OUTGOING)
@@ -110,7 +110,10 @@ class Galera:
         return Part(STREAM, node, size)
 
     def _ready_members(self) -> set[str]:
-        """A member whose disk is full or hung stays Synced, and only its readiness check fails."""
+        """Return the nodes whose Galera instance passes its readiness check.
+
+        A member whose disk is full or hung stays Synced, so the wsrep state is not enough.
+        """
         pacemaker = self._session.running_pacemaker()
         resource = objects.primitive_of(pacemaker.cib(), "galera")
         rows = pacemaker.report(_STATUS_TIMEOUT).rows

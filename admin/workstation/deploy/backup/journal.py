@@ -1,6 +1,7 @@
-"""How far a restore has come. The data cannot show that, so the nodes' markers record it.
+"""Record the progress of a restore in markers on the nodes, because the data itself does not show it.
 
-Invariant: a marker is written only after its step has finished on all nodes. So the highest one on any node counts.
+Invariant: a marker is written only after its step has finished on all nodes. So the highest step number on any node is
+the restore's progress.
 """
 
 from __future__ import annotations
@@ -69,6 +70,7 @@ class Journal:
 
     def close(self) -> None:
         """Record that the restore has finished."""
-        # This goes first. Otherwise an interruption could leave only the markers of the early steps.
+        # Remove the marker RESTORE before the markers of the steps. Otherwise an interruption could leave RESTORE with
+        # only the markers of the early steps, and the next run would repeat the later steps.
         markers.remove(self._cluster, self._cluster.nodes, [markers.RESTORE])
         self.forget_steps()

@@ -34,7 +34,7 @@ from quorate.admin.workstation.deploy.session import Session
 from quorate.admin.workstation.deploy.steps import Step, nothing_to_undo
 from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.agents.common import sql_readiness
-from quorate.agents.common.clustered import parse_peers
+from quorate.agents.common.parameters import parse_peers
 from quorate.agents.common.rebuild import REBUILDING
 from quorate.agents.common.recovery import TIMELINE_COPY
 from quorate.agents.ndb import config
@@ -110,7 +110,8 @@ class Ndb:
         memory = shell.decode(server, accounts.sql(self._cluster, server, _USED_MEMORY), int)
         if table := printable(accounts.sql(self._cluster, server, _OTHER_TABLES).strip()[:200]):
             self._session.progress.note(f"warning: the backup omits the tables that are not in NDB, such as {table}")
-        # NDB's own numbers begin again after a restore, and could then name a backup that exists.
+        # Use the time as the backup's number. NDB's own numbers begin again after a restore, and could then name a
+        # backup that exists.
         number = str(int(time.time()))
 
         def run(node: str, action: str, *arguments: str) -> str:
@@ -120,7 +121,8 @@ class Ndb:
         def prepare(node: str) -> None:
             try:
                 run(node, "begin")
-                # While its peers are down, a data node writes all its rows.
+                # Require space for the whole database, because a data node writes all its rows while its peers are
+                # down.
                 transfer.require_space(
                     self._cluster, [Space(node, path, memory) for path in (data.backup_dir, OUTGOING)]
                 )
@@ -143,7 +145,7 @@ class Ndb:
             parts = [part for part in call_each(pack, hosts).values() if part]
         finally:
             for host in hosts:
-                # The next backup removes what stays.
+                # If this cleanup fails, the next backup removes the remaining files.
                 with suppress(Failed):
                     run(host, "end")
         # ndb_restore would not notice that a part, and with it a share of the rows, is missing.
@@ -225,15 +227,16 @@ class _Restore:
         self._run(self.node, "unpacking the backup", "unpack", *self._backup, INCOMING)
 
     def is_loaded(self) -> bool:
-        """Return whether a load has finished after the run that began it was killed."""
+        """Return whether the backup is completely loaded. A load can finish after the run that began it was killed."""
         return self._cluster.exec(self.node, ["test", "-e", self._loaded], check=False).rc == 0
 
     def load(self) -> None:
-        """Begin with empty data nodes each time, because ndb_restore fails if a table exists."""
+        """Load the backup. Each attempt empties the data nodes first, because ndb_restore fails if a table exists."""
         pacemaker = self._session.pacemaker
         resource = objects.primitive_of(pacemaker.cib(), "ndb-data")
         pacemaker.ban(_BAN, [resource])
-        # With either file, the agent refuses to create a cluster.
+        # If the timeline's copy or the marker of a rebuild exists, the agent refuses to create an empty cluster. So
+        # both files are set aside with the data.
         markers = (TIMELINE_COPY.path(datadir=self._data.datadir), REBUILDING.path(resource))
         for node in self._data.ids:
             self._run(node, "setting the data aside", "set-aside", self._job.id, *markers)

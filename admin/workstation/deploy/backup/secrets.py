@@ -15,12 +15,15 @@ from quorate.lib.errors import Problem
 
 _CREDENTIAL_KEYS = openstack.KEY_REPOSITORIES["credential"]
 _IDENTITY = "corosync-authkey"
-"""Unlike the id in the site's record, this stays the same when the cluster is deployed again on new machines."""
+"""The secret that identifies a site.
+
+Unlike the id in the site's record, it stays the same when the cluster is deployed again on new machines.
+"""
 _GUIDE = "See 'Secrets' in docs/guides/backup.md"
 
 
 def questions(session: Session, node: str) -> Questions:
-    """Return the question for the keys with which Keystone on *node* encrypts the credentials in its database."""
+    """Return the survey's question for the keys with which Keystone on *node* encrypts the stored credentials."""
     keystone = session.site.services.get("keystone")
     if keystone is None or node not in keystone.hosts:
         return Questions()
@@ -30,7 +33,8 @@ def questions(session: Session, node: str) -> Questions:
 def in_use(session: Session) -> dict[str, bytes]:
     """Return the site's secrets, with any credential keys that were rotated on the nodes. Raises Problem."""
     stored = session.directory.secrets()
-    # The survey has asked for only one repository, whose directory may have any name.
+    # The survey has asked only for the repository of credential keys, so take its result whatever the directory's name
+    # is.
     installed = {node: found for node, facts in session.members.items() for found in facts.keys.values()}
     chosen = keys.choose(_CREDENTIAL_KEYS, keys.repository(stored, _CREDENTIAL_KEYS), installed)
     return keys.with_repository(stored, _CREDENTIAL_KEYS, chosen)

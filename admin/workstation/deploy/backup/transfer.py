@@ -1,6 +1,7 @@
 """Copy large files from and to the nodes in constant memory, and check the space for them. All functions raise Failed.
 
-Each chunk is a command of its own, so it has a deadline, and none is sent once the lock is lost.
+Each chunk is copied by a separate command, so each has a timeout, and no chunk is sent after the cluster's lock is
+lost.
 """
 
 from __future__ import annotations
@@ -84,7 +85,8 @@ def _require_digest(cluster: Cluster, node: str, path: str, digest: str) -> None
 def require_space(cluster: Cluster, needs: Iterable[Space]) -> None:
     """Raise Failed unless each file system has room for all its *needs*.
 
-    A tenth of it, but at most 2 GiB, must stay free, because a full disk stops the database and the broker.
+    A tenth of the file system, but at most 2 GiB, must stay free, because a full disk stops the database and the
+    broker.
     """
     totals: Counter[tuple[str, int]] = Counter()
     for need in needs:

@@ -1,6 +1,7 @@
 """Add the missing resources to the CIB in three stages: the back ends, Keystone, and Keystone's clients.
 
-The CIB of a cluster that is down cannot be read. Its plan has all stages, and each finds out whether it is done.
+The CIB of a cluster that is down cannot be read. The plan then has all stages, and each stage checks whether it is
+already done when it runs.
 """
 
 from __future__ import annotations
@@ -30,7 +31,10 @@ class _Stage(Enum):
 
 
 def stop_standalone_units(context: Context) -> Iterator[Step]:
-    """Stop the new APIs and daemons whose package was there already. Pacemaker would adopt them with old files."""
+    """Stop the units of new APIs and daemons that were already installed.
+
+    Otherwise Pacemaker would adopt processes that have read the old configuration files.
+    """
     services = context.session.site.services.values()
 
     def units(node: NodeDiff) -> list[str]:
@@ -73,7 +77,7 @@ def steps(context: Context) -> Iterator[Step]:
 
 
 def _expected_cib(context: Context) -> etree._Element | None:
-    """Return the CIB with the resources that the earlier steps leave, or None if it is empty or unknown."""
+    """Return the CIB as it will be after the plan's earlier steps, or None if the CIB is empty or unknown."""
     if context.live is None:
         return None
     live = context.live.cib
@@ -86,7 +90,7 @@ def _add(context: Context, stage: _Stage, expected: Collection[str]) -> Iterator
 
     def add() -> None:
         context.cib.load(_postponed(context, pacemaker.cib(), stage))
-        # The wait for the back ends is a step of every plan.
+        # Do not wait for the back ends here, because every plan has a separate step for that.
         if stage is not _Stage.BACK_ENDS:
             _wait_started(context)
 
@@ -106,7 +110,7 @@ def _postponed(context: Context, live: etree._Element | None, stage: _Stage) -> 
         return set()
     tops = objects.primitives(context.cib.wanted)
     postponed = {tops[objects.primitive_of(context.cib.wanted, name)] for name in later}
-    # An alias would have no address to publish.
+    # Postpone the DNS aliases too: an alias has no address to publish until its service runs.
     postponed |= {resource.top_id for resource in site.topology.resources if resource.alias_of}
     return postponed & context.cib.missing_resources(live)
 
@@ -125,7 +129,8 @@ def _wait_started(context: Context) -> None:
 
 def _may_lack_accounts(context: Context) -> bool:
     diff = context.diff
-    # A site whose Keystone lacks a user, such as that of the hypervisors, lacks it in the broker too.
+    # A change of the catalog counts too: if Keystone lacks a user, such as the hypervisors' user, the broker also lacks
+    # that user.
     if diff.adding or diff.catalog or diff.is_pending(markers.RUN):
         return True
     return any(ACCOUNTS in node.files or DURABLE_COMMIT in node.files or node.prepares_ndb for node in diff.nodes)

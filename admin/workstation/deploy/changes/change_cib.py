@@ -27,7 +27,10 @@ _SHOWN_CHANGES = 12
 
 
 def release_hold(context: Context, live: LiveState | None) -> Iterator[Step]:
-    """Remove the constraint with which an interrupted run has stopped instances. A cluster that is down may have it."""
+    """Remove the constraint with which an interrupted run has stopped instances.
+
+    If the cluster is down, its CIB cannot be read, and is assumed to have the constraint.
+    """
     pacemaker = context.session.pacemaker
     if context.session.members and (live is None or objects.has_hold(live.cib)):
         yield Step(
@@ -73,7 +76,7 @@ def _resources_with_new_parameters(context: Context, live: etree._Element) -> se
 
 
 def load(context: Context) -> Iterator[Step]:
-    """Load the changes to the existing resources, and take them back if a service then works less well."""
+    """Load the changes to the existing resources, and roll them back if they harm a service."""
 
     def apply() -> None:
         context.cib.take_checkpoint()
@@ -113,7 +116,7 @@ def load_for_members(context: Context) -> Iterator[Step]:
 
 
 def abridged(changes: Sequence[str]) -> list[str]:
-    """Return the first of the CIB's *changes*, and the number of the others."""
+    """Return the first few of the CIB's *changes*, and a line with the number of the remaining changes."""
     lines = list(changes[:_SHOWN_CHANGES])
     if len(changes) > _SHOWN_CHANGES:
         lines.append(f"and {len(changes) - _SHOWN_CHANGES} more")

@@ -15,7 +15,10 @@ from quorate.lib.errors import Failed
 
 
 def fence_devices(context: Context) -> Iterator[Step]:
-    """Check the new and changed devices. Another that has broken must not prevent the replacement of its node."""
+    """Check the new and changed fence devices.
+
+    Unchanged devices are not checked, because a broken device must not prevent the replacement of its node.
+    """
 
     def check() -> None:
         for warning in preflight.check_fencing(context.session.cluster, context.diff.new_devices):
@@ -26,7 +29,10 @@ def fence_devices(context: Context) -> Iterator[Step]:
 
 
 def new_files(context: Context) -> Iterator[Step]:
-    """Let the running nodes check all their files. The comparison has skipped those of the missing packages."""
+    """Let the running nodes validate all their rendered files.
+
+    The comparison could not validate the files of packages that were missing.
+    """
     nodes = context.diff.running
     validate = partial(context.files.validate, before_outage=bool(context.diff.outages))
     if nodes:
@@ -34,7 +40,10 @@ def new_files(context: Context) -> Iterator[Step]:
 
 
 def shared_image_store(context: Context) -> Iterator[Step]:
-    """Refuse a new instance of Glance that would lose images. A store that is in use must not block a repair."""
+    """Refuse a new instance of Glance that does not share the image store.
+
+    An unshared store that is already in use is not refused, because that would block repairs.
+    """
     session = context.session
     diff = context.diff
 

@@ -35,7 +35,7 @@ def steps(context: Context, live: LiveState) -> Iterator[Step]:
                     f"was not changed, and the services are starting again. See {queues.GUIDE}"
                 )
         except (Failed, KeyboardInterrupt):
-            # With their old files, the services declare the deleted queues again.
+            # Until they get their new configuration files, the services declare the deleted queues again.
             session.pacemaker.release()
             raise
 

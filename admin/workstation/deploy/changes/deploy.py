@@ -71,7 +71,7 @@ def _prepare_machines(context: Context) -> Iterator[Step]:
 
 def _change_while_serving(context: Context, live: LiveState) -> Iterator[Step]:
     yield from change_cib.release_hold(context, live)
-    # Once nodes have left, a restart would leave only a minority of the old peers running.
+    # Restart before any node is removed. Afterwards, a restart would leave only a minority of the old peers running.
     yield from change_cib.prepare_reloads(context, live)
     yield from remove_nodes.stop(context)
     yield from start_nodes.create_proxy_accounts(context)
@@ -109,7 +109,8 @@ def _without_changes(context: Context) -> Iterator[Step]:
         context.files.save()
         context.files.save_clouds()
         context.cib.save()
-        # An interrupted `quorate restart` leaves no marker.
+        # Always end the temporary measures, because an interrupted `quorate restart` leaves no marker that would show
+        # them.
         session.rollout.end_temporary_measures()
 
     if context.diff.adopts:
@@ -143,7 +144,7 @@ def _finish(context: Context) -> None:
 
 
 def _markers(context: Context, node: NodeDiff) -> set[str]:
-    """Return the work on *node* that the next run could not observe, if this one were interrupted."""
+    """Return the markers for pending work on *node* that the next run could not detect after an interruption."""
     needed = {
         markers.RUN: True,
         markers.PREPARE: node.is_new,

@@ -46,7 +46,7 @@ def install(context: Context, package: AgentsPackage) -> Iterator[Step]:
         units = projects.units(session.site, node.name)
         machines.install_packages(session.cluster, node.name, node.packages, agents, units)
 
-    # The next monitor runs the new agents, so a node that serves must prove them before another gets them.
+    # The next monitor runs the new agents. So they must work on one serving node before the next node gets them.
     in_turn = [node for node in reversed(diff.running) if node.needs_agents]
     together = [node for node in diff.nodes if (node.packages or node.needs_agents) and node not in in_turn]
     if together:
@@ -80,7 +80,8 @@ def _upgrade_agents(
             try:
                 baseline = Baseline(pacemaker)
             except Failed:
-                # The status needs the agents, which may be damaged everywhere. One node may try the new ones.
+                # The status could not be read, perhaps because the agents are damaged on every node. If all nodes need
+                # the new agents, install them on one node and read the status again.
                 if len(nodes) < len(context.diff.running):
                     raise
                 install_on(node)
@@ -96,12 +97,12 @@ def _upgrade_agents(
 
 
 def _require_upgraded_nodes_to_work(context: Context, baseline: Baseline) -> None:
-    """Raise Failed if the agents from an earlier run have broken a service, which *baseline* takes for normal."""
+    """Raise Failed if the agents from an earlier run have broken a service, which *baseline* treats as normal."""
     for node in context.diff.running:
         if markers.RESTART + SENTINEL in node.pending and not node.needs_agents:
-            # The files that are still to come may be the repair.
+            # The files that a later step installs may repair the service.
             repaired = [objects.primitive_of(context.cib.wanted, name) for name in node.restarts]
-            baseline.require_like_peers(node.name, excused=repaired)
+            baseline.require_like_peers(node.name, exempt=repaired)
 
 
 def _set_up_ndb(context: Context) -> Iterator[Step]:
@@ -117,7 +118,7 @@ def _set_up_ndb(context: Context) -> Iterator[Step]:
 
 
 def correct_defaults(context: Context) -> Iterator[Step]:
-    """Correct the defaults that the comparison has found, and those that the new packages have brought."""
+    """Correct Debian's unsuitable default settings, both those found earlier and those from the new packages."""
     cluster = context.session.cluster
     corrections = grouped((node.name, ", ".join(node.corrections)) for node in context.diff.nodes)
     if any(node.needs_setup for node in context.diff.nodes):

@@ -1,7 +1,7 @@
 """Move the front end: serve the new URLs, put them in the catalog, restart its clients, and only then drop the old.
 
-Until the last function, the context's files and CIB have both front ends. The new addresses start with that CIB,
-which :mod:`.change_cib` loads after the first function.
+Until :func:`remove_old_front_end`, the context's files and CIB have both front ends. The new addresses start with that
+CIB, which :mod:`.change_cib` loads after :func:`add_new_listeners`.
 
 Invariant: after every step, each URL in the catalog answers, and so does each one that a running service has read.
 """
@@ -61,13 +61,16 @@ def add_new_listeners(context: Context) -> Iterator[Step]:
 
 
 def publish_new_urls(context: Context) -> Iterator[Step]:
-    """Change the catalog once the new front end serves. If Keystone does not answer, :func:`restart_clients` does."""
+    """Put the new URLs in Keystone's catalog once the new front end serves.
+
+    If Keystone did not answer during planning, :func:`restart_clients` changes the catalog instead.
+    """
     if context.diff.moves_from and context.diff.knows_catalog:
         yield _change_catalog(context, context.diff.running)
 
 
 def restart_clients(context: Context, live: LiveState) -> Iterator[Step]:
-    """Update the nodes, except for HAProxy's files. An undo of those would now take the new URLs away."""
+    """Update the nodes, except for HAProxy's files. A rollback of HAProxy's files would stop serving the new URLs."""
     site = context.session.site
     update = _rolling_update(context, context.files, live)
     nodes = []
@@ -76,7 +79,7 @@ def restart_clients(context: Context, live: LiveState) -> Iterator[Step]:
         nodes.append(replace(node, files=files, restarts=node.restarts - {"haproxy"}))
     yield from update.steps(nodes)
     if not context.diff.knows_catalog:
-        # The update may have been Keystone's repair.
+        # The update may have repaired Keystone, so try the catalog again.
         clients = front_end.catalog_clients(site)
         nodes = [NodeDiff(name).with_restarts(site, clients) for name in context.session.cluster.nodes]
         yield _change_catalog(context, nodes)
@@ -96,7 +99,7 @@ def remove_old_front_end(context: Context, live: LiveState) -> Iterator[Step]:
         details=[f"OUTAGE for hypervisors and other clients that keep the old URLs: stop serving {places}."],
         interruption=interruption,
     )
-    # These have their own backup, so that an undo returns to the files with both front ends.
+    # The final files have a separate backup, so that a rollback returns to the files with both front ends.
     final = NodeFiles(session)
     final.render(session.secrets.values)
     nodes = []
@@ -128,7 +131,8 @@ def _change_catalog(context: Context, nodes: Sequence[NodeDiff]) -> Step:
 
     def apply() -> None:
         _wait_for_addresses(pacemaker, front_end.holders(pacemaker.cib(), context.cib.wanted).values())
-        # Afterwards, nothing else shows that a service still has an old URL.
+        # Record the pending restarts before the catalog changes. Afterwards, only these markers show that a service
+        # still uses an old URL.
         call_each(mark, nodes)
         keystone = Keystone(session.running_pacemaker().cluster, session.site, session.secrets)
         pacemaker.retry("Keystone to answer", partial(keystone.register, applies=True), _TIMEOUT)
@@ -153,7 +157,7 @@ def _remove_old_resources(context: Context) -> None:
         return target
 
     cib.save_stage(cib.wanted)
-    # One load has both the stop and the start, so that Pacemaker finishes them without this run.
+    # One CIB update contains both the stop and the start, so Pacemaker finishes them even if this run is killed.
     pacemaker.load(hand_over)
     _wait_for_addresses(pacemaker, holders, stopped=ending)
     cib.both_front_ends = None

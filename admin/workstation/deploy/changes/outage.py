@@ -58,14 +58,15 @@ def _stop_services(context: Context, live: LiveState) -> Step:
     diff = context.diff
 
     def mark() -> None:
-        # The markers make the next run need the outage too, so they follow every check that can refuse the plan.
+        # The markers force the next run into the outage too. So they are written after every check that can refuse the
+        # plan.
         names = [*diff.outages, "corosync"] if diff.restarts_corosync else list(diff.outages)
         markers.add(session.cluster, session.cluster.nodes, [markers.STOP_EVERYWHERE + name for name in names])
 
     def stop() -> None:
         context.cib.take_checkpoint()
         mark()
-        # An interrupted run may have stopped the database already.
+        # Skip the change of the accounts after an interrupted outage, which may have stopped the database already.
         if diff.ends_tls and not diff.has_begun_outage:
             session.accounts.allow_plain_logins()
         session.pacemaker.hold(diff.outages)
@@ -80,7 +81,7 @@ def _stop_services(context: Context, live: LiveState) -> Step:
             if present:
                 session.pacemaker.hold(present)
         except (Failed, KeyboardInterrupt):
-            # The rollback ends here, but no node may keep the bad files.
+            # The rollback cannot continue, but the old files must still be restored on every node.
             _restore_files(context)
             raise
 
@@ -94,7 +95,7 @@ def _stop_services(context: Context, live: LiveState) -> Step:
         f"Stop {', '.join(diff.outages)} on all nodes at once",
         stop,
         details=details,
-        # After an interruption, what this run replaces is no longer what has worked.
+        # After an interruption, the files that this run replaces are no longer the last working files.
         undo=None if diff.has_begun_outage else stop_again,
         interruption=outage_interruption(causes),
         outage_seconds=_outage_seconds(context, live),
@@ -104,14 +105,15 @@ def _stop_services(context: Context, live: LiveState) -> Step:
 def _outage_seconds(context: Context, live: LiveState) -> float:
     if context.diff.restarts_corosync:
         return durations.NEW_MEMBERSHIP + durations.restart_seconds(live.cib, objects.primitives(live.cib))
-    # A service that is removed does not return.
+    # The estimate leaves out the services that are removed, because they are not started again.
     return durations.restart_seconds(live.cib, context.diff.outages.keys() & objects.primitives(context.cib.wanted))
 
 
 def _replace_files(context: Context) -> Step:
     nodes = context.diff.running
     paths = dict.fromkeys(path for node in nodes for path in node.files)
-    # A switch of TLS also creates files and changes accounts, and putting the old files back would leave both.
+    # Switching TLS on or off cannot be rolled back: it also creates files and changes database accounts, and restoring
+    # the old files would undo neither.
     switches_tls = outages.TLS in context.diff.outages.values()
     return Step(
         f"Replace any changed file on {names_of(nodes)}",
@@ -128,7 +130,10 @@ def _restore_files(context: Context) -> None:
 
 
 def _change_cib_and_corosync(context: Context) -> Step:
-    """Change both in one step, because the CIB needs a working Corosync: it changes first, and is restored last."""
+    """Change the CIB and Corosync in one step.
+
+    The CIB can only be changed while Corosync works, so the CIB is changed first and restored last.
+    """
     session = context.session
     diff = context.diff
 
@@ -144,7 +149,7 @@ def _change_cib_and_corosync(context: Context) -> Step:
             remove_markers()
             context.cib.load_without_new_resources()
         else:
-            # The reload keeps its own rollback, which works even if the outage has none.
+            # Corosync's reload has its own rollback, which works even if the outage cannot be rolled back.
             execute(session, reload_corosync.steps(context))
 
     def undo() -> None:
@@ -172,10 +177,10 @@ def _have_old_addresses(session: Session) -> bool:
 
 
 def _move_endpoints(context: Context, live: LiveState) -> Iterator[Step]:
-    """End the outage for all but Keystone's clients, and bring the catalog to the topology before they start.
+    """Start all services except Keystone's clients, and update Keystone's catalog before those clients start.
 
-    A client keeps the URL that it first finds there. After an interruption, or if the plan could not read the
-    catalog, it may match either topology.
+    A client keeps the URL that it first finds in the catalog. After an interruption, or if the plan could not read the
+    catalog, the catalog may match the old or the new topology.
     """
     session = context.session
     pacemaker = session.pacemaker
@@ -228,7 +233,7 @@ def _start_services(context: Context) -> Step:
         if stopped:
             session.pacemaker.wait_started(stopped)
 
-    # The services declare their queues when they start, and durable ones would outlast a rollback.
+    # The services declare their queues when they start, and a rollback would not remove durable queues.
     declares_queues = queues.CAUSE in diff.outages.values()
     return Step("Start the services again", start, undo=None if declares_queues else start)
 

@@ -31,7 +31,8 @@ def steps(context: Context) -> Iterator[Step]:
         session.cluster.exec(node, ["corosync-cfgtool", "-R"])
 
     if context.diff.adding:
-        # Only the nodelist changes. The start of the new nodes comes next, and shows whether that works.
+        # This step has no rollback, because only the nodelist changes. The next step starts the new nodes, and shows
+        # whether the nodelist works.
         yield Step(description, reload)
     else:
         undo = partial(session.pacemaker.retry_on_each, session.running, "to get its files back", restore)

@@ -1,4 +1,7 @@
-"""Remove the nodes of ``--remove-node``. Between the two functions, the CIB and corosync.conf stop naming them."""
+"""Remove the nodes of ``--remove-node``.
+
+Between :func:`stop` and :func:`forget`, other steps remove the nodes from the CIB and from corosync.conf.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ from quorate.admin.workstation.deploy.steps import Step
 
 
 def stop(context: Context) -> Iterator[Step]:
-    """Do all that depends on the leaving nodes. Once Pacemaker forgets them, the next run cannot know them."""
+    """Yield the steps that need the leaving nodes' names, which are lost once Pacemaker has removed the nodes."""
     session = context.session
     leaving = context.diff.leaving
     if not leaving:
@@ -23,7 +26,7 @@ def stop(context: Context) -> Iterator[Step]:
     nodelists = [facts.corosync.nodes for facts in session.members.values()]
     addresses = {nodes[name].addresses[0] for nodes in nodelists for name in leaving if name in nodes}
     unused = sorted(addresses - {node.address for node in session.site.topology.nodes})
-    # During an outage, an interrupted run may have stopped the database.
+    # Skip the deletion during an outage, because an interrupted run may have stopped the database.
     if unused and not context.diff.outages:
         yield Step(f"Delete the accounts for {', '.join(leaving)}", partial(session.accounts.remove_proxies, unused))
 

@@ -19,7 +19,7 @@ from quorate.lib.cluster.parallel import call_each
 from quorate.lib.errors import Problem
 
 _REBOOT_SECONDS = 180.0
-"""Assumed for the estimate of an outage."""
+"""The seconds that a reboot is assumed to take, for the estimate of an outage."""
 
 
 def plan_restart(
@@ -28,8 +28,8 @@ def plan_restart(
     """Identify the cluster, and return the restarts in their order. Changes nothing. Raises Problem.
 
     Args:
-        services: What restarts. If it is empty, the machines are rebooted.
-        nodes: Where it restarts. Empty means all nodes.
+        services: The services to restart. If there are none, the machines are rebooted.
+        nodes: The nodes on which to restart. Empty means all nodes.
         upgrade: Upgrade a machine's packages before its reboot.
     """
     for node in nodes:
@@ -45,7 +45,8 @@ def plan_restart(
     resources = _resources(session, live, services)
     chosen = [node for node in session.cluster.nodes if node in nodes or not nodes]
     hosts = {instance.node for instance in live.status.instances if instance.resource in resources}
-    # A stopped instance has no node, and could belong on any.
+    # Skip the nodes without an instance of the services, unless an instance is stopped: crm_mon shows no node for a
+    # stopped instance, so it could belong on any node.
     if services and "" not in hosts:
         chosen = [node for node in chosen if node in hosts]
     if not chosen:

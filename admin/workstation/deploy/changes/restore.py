@@ -33,7 +33,7 @@ from quorate.lib.errors import Failed, Problem
 
 CLIENTS_BAN = "quorate-restore-clients"
 DATABASE_BAN = "quorate-restore-database"
-"""The ids of the location constraints."""
+"""The ids of the location constraints that keep the services stopped during a restore."""
 
 _KEYSTONE_TIMEOUT = 300.0
 _LOAD_RATE = 20e6
@@ -102,7 +102,8 @@ def _identify(session: Session, archive: Archive) -> tuple[LiveState, Rendered]:
 def _require_dependencies(site: Site, live: LiveState) -> None:
     """Raise Problem unless the services run that the restore needs, but neither stops nor starts.
 
-    Their readiness does not count, because it can suffer from the broken database or from the stopped clients.
+    The readiness of those services is ignored, because the broken database or the stopped clients can make them
+    unready.
     """
     for name in ("ndb-mgmd", "rabbitmq", "haproxy"):
         resource = objects.primitive_of(live.cib, name)
@@ -127,7 +128,7 @@ def _preparation(session: Session, archive: Archive, engine: RestorePlan, journa
     cluster = session.cluster
     uploads = [(node, name) for node, names in engine.uploads.items() for name in names]
     needs = [Space(node, INCOMING, archive.size(DATABASE + name)) for node, name in uploads]
-    # What killed runs have left counts as free, because upload() removes it before it writes anything.
+    # Files that killed runs have left count as free space, because upload() removes them first.
     staged = transfer.reclaimable(cluster, engine.staging.node, engine.staging.path)
     freed = [Space(engine.staging.node, engine.staging.path, -staged)]
     for node in cluster.nodes:
@@ -159,14 +160,14 @@ def _preparation(session: Session, archive: Archive, engine: RestorePlan, journa
 def _outage(
     session: Session, archive: Archive, engine: RestorePlan, live: LiveState, rendered: Rendered, *, journal: Journal
 ) -> list[Step]:
-    """Return the unfinished steps of the outage. The journal counts them, so every run must begin with the same."""
+    """Return the unfinished steps of the outage. The journal counts them, so their order must never vary."""
     services = {
         resource: service
         for name, service in session.site.services.items()
         if (service.project or service.is_http) and (resource := objects.primitive_of(live.cib, name))
     }
     keystone = objects.primitive_of(live.cib, "keystone")
-    # The caches would still have the users, roles and tokens of the present data.
+    # Restart memcached too, because the caches would still have the users, roles and tokens of the replaced data.
     early = {keystone, objects.primitive_of(live.cib, "memcached")} - {""}
     clients = sorted({*early, *services})
     late = sorted(services.keys() - early)
@@ -214,7 +215,7 @@ def _outage(
 
 def _start(session: Session, ban: str, resources: Collection[str], still_banned: Collection[str] = ()) -> None:
     pacemaker = session.pacemaker
-    # With the data that needed the restore, Pacemaker may have given up on them.
+    # The damaged data may have made the services fail until Pacemaker stopped retrying.
     for node in sorted({count.node for count in pacemaker.status().fail_counts if count.resource in resources}):
         pacemaker.forget_failures(resources, node)
     pacemaker.ban(ban, still_banned)

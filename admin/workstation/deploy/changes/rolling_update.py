@@ -75,7 +75,8 @@ class RollingUpdate:
     def _undo(self, node: NodeDiff) -> None:
         """Put back the parameters, and the files that take effect without a restart.
 
-        The other files stay. A restarted service that fails gets no clients, but a proxy with a bad file keeps them.
+        The other files are not restored. A restarted service that fails gets no more clients, whereas a proxy with a
+        bad file keeps its clients.
         """
         try:
             if self.cib and node.new_parameters:
@@ -100,7 +101,7 @@ class RollingUpdate:
         paths = tuple(
             file.path
             for file in self.files.changing(node)
-            # Keys are never taken back. Corosync has its own step, and only a deployment reads the SQL files.
+            # Keys are never rolled back. corosync.conf has its own step, and only a deployment reads the SQL files.
             if set(file.read_by) <= proxy and not file.key_store and not file.path.endswith(("corosync.conf", ".sql"))
         )
         return NodeDiff(node.name, files=paths, restarts=proxy)

@@ -1,6 +1,6 @@
 """The planner of ``quorate rotate``: replace secrets, and touch no package, CIB or stopped node.
 
-Each kind of secret has its own module. This one combines them, so that a service restarts only once for all.
+Each kind of secret has its own module. This module combines their steps, so that each service restarts only once.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ def plan_rotation(session: Session, kinds: Collection[str]) -> Plan:
 
 
 def _plan_without_restarts(session: Session, stored: Mapping[str, bytes]) -> Plan:
-    """Plan only the Fernet keys. No other file is rendered, so not even an expired certificate stops their timer."""
+    """Plan only the Fernet keys. No other file is rendered, so an expired certificate cannot block this."""
     session.identify(lambda node: rotate_fernet_keys.questions(session, node))
     session.require_deployed(may_be_stopped=session.cluster.nodes)
     summary = rotate_fernet_keys.choose_keys(session, stored)
@@ -70,7 +70,8 @@ def _plan_with_restarts(session: Session, kinds: Collection[str], stored: Mappin
 
     def save() -> None:
         session.record_revision()
-        # The markers come first: the next run may replace passwords only if it finds one.
+        # Write the markers before the secrets are saved: after an interruption, the next run may replace the nodes'
+        # passwords only if it finds a marker.
         markers.add(session.cluster, session.cluster.nodes, nodes[0].pending)
         files.save()
 
@@ -81,7 +82,8 @@ def _plan_with_restarts(session: Session, kinds: Collection[str], stored: Mappin
     steps = [Step(_SAVE, save, details=summaries)]
     if FERNET_KEYS in kinds:
         steps += rotate_fernet_keys.steps(session)
-    # Old and new secrets work side by side, so even a service without a peer needs only its restart.
+    # Old and new secrets are both valid during the rotation, so even a service with one instance is only restarted, and
+    # need not stay stopped during the change.
     restarts = RollingUpdate(session, files, live, outages=outages, keeps_quorum=not outages).steps(nodes)
     if PASSWORDS in kinds:
         steps += rotate_passwords.steps(session, files, restarts)

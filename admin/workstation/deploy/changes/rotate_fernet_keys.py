@@ -25,7 +25,7 @@ from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.lib.errors import Problem
 
 _TOKEN_DEFAULTS = {"expiration": "3600", "allow_expired_window": "172800"}
-"""Keystone's defaults, in seconds. Services accept an expired token for the second of these."""
+"""Keystone's default token options, in seconds. Services accept an expired token for ``allow_expired_window``."""
 
 
 def questions(session: Session, node: str) -> Questions:
@@ -46,7 +46,8 @@ def choose_keys(session: Session, present: Mapping[str, bytes]) -> str:
     chosen = keys.choose(FERNET_KEYS, own, installed)
     values = keys.with_repository(present, FERNET_KEYS, chosen)
     if any(repository.get(keys.STAGED) != chosen.get(keys.STAGED) for repository in installed.values()):
-        # A node without the staged key would reject the tokens of those that have made it their primary.
+        # Do not rotate again yet: a node without the staged key would reject the tokens of the nodes that have made
+        # that key their primary.
         description = "Finish the last rotation of the Fernet keys, which has not reached every node."
     else:
         options = [option for node in installed for option in session.facts[node].options.values()]
@@ -68,7 +69,7 @@ def promote_staged_key(files: dict[str, bytes], ages: Mapping[str, float], lifet
     if keys.STAGED not in names:
         raise Problem("there is no staged Fernet key to promote: the topology must have keystone")
     indexes = sorted(map(int, names))[1:]
-    # A key stopped issuing tokens when the next one was written.
+    # A key stopped issuing tokens when the next key was written.
     for position, index in enumerate(indexes[:-1]):
         if ages.get(f"{FERNET_KEYS}/{indexes[position + 1]}", 0) > lifetime:
             del files[f"{FERNET_KEYS}/{index}"]
@@ -87,7 +88,10 @@ def token_lifetime(site: Site, installed: Iterable[Mapping[str, str]] = ()) -> i
 
 
 def steps(session: Session) -> Iterator[Step]:
-    """Install the chosen keys on one node at a time. A Keystone that was ready before the first must be so again."""
+    """Install the chosen keys on one node at a time.
+
+    Each Keystone that was ready before the rotation must be ready again after its keys are installed.
+    """
     files = _key_files(session)
 
     @cache
@@ -102,7 +106,8 @@ def steps(session: Session) -> Iterator[Step]:
     def install(node: str) -> None:
         ready = ready_at_first()
         session.directory.touch_primary_fernet_key()
-        # Backups would pile up for years, and would keep the keys that the rotation is meant to retire.
+        # Keep no backup of the old keys: backups would pile up for years, and would keep the keys that the rotation is
+        # meant to retire.
         run_installer(session, node, files, ["--replace-keys", "--no-backup"])
         if node in ready:
             session.pacemaker.wait_node_ready(node, [ready[node]], PEER_TIMEOUT)

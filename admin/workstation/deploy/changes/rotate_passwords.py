@@ -45,7 +45,7 @@ def create_new_accounts(session: Session, files: NodeFiles) -> Step:
         session.accounts.create(files.rendered)
         if _has_keystone(session):
             session.keystone.add_users(session.keystone.service_users())
-        # The cells of a cluster that was built by hand contain the old passwords.
+        # Update Nova's cell mappings too. In a cluster that was built by hand, their URLs contain the old passwords.
         session.schemas.update_cells()
 
     return Step("Create the new accounts beside the old ones", create)

@@ -60,7 +60,7 @@ def start(context: Context) -> Iterator[Step]:
 
     def apply() -> None:
         if diff.is_pending(markers.STOP_EVERYWHERE + "corosync"):
-            # The interrupted run may have stopped only Pacemaker.
+            # Stop both daemons first, because the interrupted run may have stopped Pacemaker and left Corosync running.
             stack.stop(context.session.cluster, diff.stopped)
         stack.start(context.session.pacemaker, diff.stopped)
 
@@ -69,7 +69,7 @@ def start(context: Context) -> Iterator[Step]:
 
 
 def retry_failed_starts(context: Context) -> Iterator[Step]:
-    """Clear the starts that have failed before this run. The operator may have corrected their cause since."""
+    """Clear the starts that have failed before this run. The operator may have corrected the cause since then."""
     pacemaker = context.session.pacemaker
     has_failed_starts = context.live is not None and failed_starts(context.live.status)
     if has_failed_starts or context.diff.is_pending(markers.RUN):

@@ -1,6 +1,7 @@
-"""Order a rolling update that may switch between NDB's two kinds of commit.
+"""Order a rolling update that may switch NDB's clients between durable and replicated commits.
 
-Invariant: no service commits durably while a data node has the long time between checkpoints. It would wait for 3 s.
+Invariant: no service uses durable commits while a data node has the long interval between global checkpoints. Each such
+commit would wait for 3 s.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ _READ_CONFIG_INI = frozenset({"ndb-mgmd", "ndb-data"})
 
 
 def create_procedures(context: Context) -> Iterator[Step]:
-    """Create the procedures for replicated commits, which a cluster from 0.3.0 lacks, before a service calls them."""
+    """Create the procedures for replicated commits, which a durable cluster may lack, before a service calls them."""
     is_replicated = context.session.cluster.topology.config.ndb_commits == NdbCommits.REPLICATED
     if is_replicated and any(DURABLE_COMMIT in node.files for node in context.diff.running):
         create = partial(context.session.accounts.create, context.files.rendered)
@@ -43,14 +44,18 @@ def _ndb_part(node: NodeDiff) -> NodeDiff:
     return NodeDiff(
         node.name,
         is_running=True,
-        # Each update clears the record of a pending restart of the sentinel.
+        # Restart the sentinel in this round too, because each update removes the marker of the sentinel's pending
+        # restart.
         restarts=node.restarts & {*_READ_CONFIG_INI, SENTINEL},
         new_parameters=node.new_parameters & _READ_CONFIG_INI,
     )
 
 
 def _other_part(context: Context, node: NodeDiff) -> NodeDiff:
-    """This part installs all files, so NDB restarts here too if it gets a new certificate."""
+    """Return the update of *node* without NDB's restart for a new config.ini.
+
+    This update installs all files, so NDB still restarts in it if NDB gets a new certificate.
+    """
     readers = {name for file in context.files.changing(node) for name in file.read_by}
     return replace(
         node,

@@ -9,13 +9,14 @@ from lxml import etree
 
 from quorate.admin.workstation.deploy.cib import objects
 
-# In seconds. The CIB keeps only the last operation of a resource, which for a running one is its start.
+# The constants are in seconds. Stop times must be assumed: the CIB keeps only the last operation of a resource, which
+# is the start if the resource is running.
 STOP = 5.0
-"""Assumed for each resource."""
+"""The assumed time for the stop of each resource."""
 UNRECORDED_START = 20.0
-"""Assumed for a resource that was found running, or whose history has been cleaned up."""
+"""The assumed start time of a resource that was found running, or whose history has been cleaned up."""
 NEW_MEMBERSHIP = 30.0
-"""Assumed for the restart of Corosync and Pacemaker, with the election of a DC and the probes."""
+"""The assumed time for the restart of Corosync and Pacemaker, with the election of a DC and the probes."""
 
 
 def restart_seconds(cib: etree._Element, resources: Collection[str]) -> float:

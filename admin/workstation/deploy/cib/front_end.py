@@ -1,4 +1,6 @@
-"""Decide whether the front end moves, and derive the CIBs that have both the old and the new one. There is no I/O here.
+"""Decide whether the front end (the floating addresses, DNS aliases and HAProxy's listeners) moves.
+
+Also derive the CIBs that have both the old and the new front end. There is no I/O here.
 
 The old front end is whatever the live CIB and the nodes' haproxy.cfg have beyond the topology. So after an
 interruption, a run can lead to any topology. :mod:`..changes.move_front_end` has the steps.
@@ -33,12 +35,12 @@ class OldFrontEnd:
     hosts: tuple[str, ...]
 
     def serves(self, url: SplitResult) -> bool:
-        """Return whether *url* stops working without these."""
+        """Return whether *url* stops working when these listeners, addresses and aliases are removed."""
         ports = {listener.socket.rpartition(":")[2] for listener in self.listeners}
         return url.hostname in self.hosts or url.netloc.rpartition(":")[2] in ports
 
     def added_to(self, topology: Topology) -> Topology:
-        """Return a *topology* whose files also serve these."""
+        """Return a copy of *topology* whose rendered files also serve these listeners, addresses and aliases."""
         frontend = replace(topology.frontend, old_listeners=self.listeners, old_hosts=self.hosts)
         return replace(topology, frontend=frontend)
 
@@ -65,7 +67,10 @@ def may_end_urls(site: Site, present: Collection[Listener], wanted: Collection[L
 
 
 def replaces_address(site: Site, live: etree._Element, target: etree._Element) -> bool:
-    """Return whether a resource of the front end gets another address. The catalog may have only a name for it."""
+    """Return whether a resource of the front end gets another IP address.
+
+    The catalog cannot show this if its URLs have a host name instead of the address.
+    """
     present = _hosts(live)
     ours = dict(site.frontend.addresses).values()
     return any(host in ours and present.get(name, host) != host for name, host in _hosts(target).items())
@@ -78,7 +83,7 @@ def catalog_clients(site: Site) -> frozenset[str]:
 
 
 def require_free_ports(present: Collection[Listener], wanted: Sequence[Listener]) -> None:
-    """Raise Problem if a service is to get the port at which clients still reach another one."""
+    """Raise Problem if a service is to get a port at which clients still reach another service."""
     services = {listener.service for listener in wanted}
     owners = {listener.socket: listener.service for listener in present if listener.service in services}
     for service, socket, _ in wanted:
@@ -111,8 +116,8 @@ def resources(cib: etree._Element) -> dict[str, str]:
 def beside(live: etree._Element, topology: Topology, new_services: Collection[str]) -> etree._Element:
     """Return a CIB for *topology* that changes no floating address of the CIB *live*, and repeats none.
 
-    A new address has a temporary resource while its own still has the old one. The aliases of *new_services* are
-    left out, because they would have no address to publish.
+    A new address gets a temporary resource while its final resource still holds the old address. The aliases of
+    *new_services* are left out, because they would have no address to publish.
     """
     present = _hosts(objects.without_handover(live))
     ours = dict(topology.frontend.addresses).values()

@@ -27,9 +27,9 @@ _SETTINGS = {
     "resources//*[self::clone or self::group or self::primitive]": "meta_attributes",
     "nodes/node": "instance_attributes",
 }
-"""The nvpair sets that an update only adds to, by the path of their owners. A primitive's parameters are replaced."""
+"""The nvpair sets to which an update only adds, by the path of their owners. A primitive's parameters are replaced."""
 _DEFAULTS_FOR_EVERY_CLUSTER = frozenset({"pe-error-series-max", "transition-delay"})
-"""Unlike the other defaults, these change none of Pacemaker's decisions, so a cluster that is in use gets them too."""
+"""The default settings that a cluster in use gets too, because they change none of Pacemaker's decisions."""
 _OTHER_SETTING = "quorate-setting"
 
 
@@ -70,7 +70,7 @@ def changed_devices(live: etree._Element | None, wanted: etree._Element) -> tupl
                 (nvpair.get("name", ""), nvpair.get("value"))
                 for nvpair in device.iterfind("instance_attributes/nvpair")
             )
-            # Pacemaker's own parameters change with the list of nodes.
+            # Ignore the pcmk_* parameters, which are Pacemaker's own and change with the list of nodes.
             by_id[device.get("id", "")] = (
                 device.get("type"),
                 {pair for pair in pairs if not pair[0].startswith("pcmk_")},
@@ -156,7 +156,9 @@ def with_objects(cib: etree._Element, other: etree._Element) -> etree._Element:
 
 
 def with_settings(cib: etree._Element, other: etree._Element) -> etree._Element:
-    """Return a copy of *cib* that also lists the settings of the CIB *other*. It is a record, and cannot be loaded.
+    """Return a copy of *cib* that also lists the settings of the CIB *other*.
+
+    The copy is only a record for the site directory, and cannot be loaded into Pacemaker.
 
     Until a run has finished, the cluster can have either value of a setting, and :func:`target` must know both.
     """
@@ -226,7 +228,8 @@ def _take_back_settings(
     """
     present = _settings(live)
     earlier = _deployed_settings(deployed)
-    # A node gets its attributes only after it has joined. Until then, another must keep a role that passes to it.
+    # A node gets its attributes only after it has joined. Until then, the old node keeps any role that moves to the new
+    # node.
     members = "configuration/nodes/node[not(@type='remote')]/@uname"
     awaits_node = not set(wanted.xpath(members)) <= set(live.xpath(members))
     for owner, stated in _settings(wanted).items():
@@ -254,7 +257,7 @@ def _deployed_settings(deployed: etree._Element) -> set[_Setting]:
 
 def _settings(cib: etree._Element) -> dict[tuple[str, str], dict[str, etree._Element]]:
     """Return the nvpairs without a rule by their name, for the tag and the name of each owner in :data:`_SETTINGS`."""
-    # A topology's CIB omits these owners if they have no settings.
+    # A topology's CIB omits op_defaults and the entries of remote nodes if they have no settings, so add them as empty.
     remotes = cib.xpath("configuration/resources/primitive[@type='remote']/@id")
     optional = [("op_defaults", ""), *(("node", str(name)) for name in remotes)]
     settings: dict[tuple[str, str], dict[str, etree._Element]] = {key: {} for key in optional}

@@ -2,7 +2,8 @@
 
 Pacemaker restarts all instances together when a parameter changes that their agent cannot reload. During a change, each
 node therefore has its own values, in a set with a rule for its name (Pacemaker Explained, "Using Rules to Control
-Resource Options"). These sets also tell a repeated run which nodes remain. They go when all nodes have the same values.
+Resource Options"). These sets also tell a repeated run which nodes remain. The sets are removed when all nodes have the
+same values.
 
 Invariant: a node keeps its values until its instance has been stopped.
 """
@@ -22,9 +23,9 @@ from quorate.cib.plan.reloading import builtin_reloadable_parameters
 _SETS = "instance_attributes"
 _NODE_SET = "quorate-deploy-parameters"
 _SHARED = ("peers", "replicas", "nodename", "partition_handling", "tls", "data_datadir")
-"""All instances must agree on these, as they and the proxies must on every port."""
+"""The parameters that must have the same value on all instances. The same holds for every port parameter."""
 _DATA = {"galera": "datadir", "ndb-data": "datadir", "rabbitmq": "home"}
-"""A member's data does not follow these parameters."""
+"""The parameter with the data directory of each agent. Changing it does not move a member's data."""
 
 
 def outdated(live: etree._Element, target: etree._Element, resource: str, nodes: Collection[str]) -> list[str]:
@@ -88,7 +89,11 @@ def _values(primitive: etree._Element, node: str) -> dict[str, str]:
 
 
 def _assign(primitive: etree._Element, by_node: Mapping[str, Mapping[str, str]]) -> None:
-    """A set cannot remove a parameter of another, and an explicit default is a change too. So each node gets a set."""
+    """Give *primitive* the parameters in *by_node*.
+
+    Each node gets its own attribute set for the parameters that differ, because one set cannot remove a parameter of
+    another set, and Pacemaker counts an explicit default value as a change too.
+    """
     names = {name for node, values in by_node.items() for name, _ in values.items() ^ _values(primitive, node).items()}
     unset(primitive, _SETS, names)
     editor = Editor(next(primitive.iterancestors("configuration")))

@@ -16,9 +16,9 @@ from quorate.lib.errors import Failed
 TIMEOUT = 120.0
 """Seconds for a new problem of some instances to end by itself."""
 COLD_START_TIMEOUT = 600.0
-"""The same after an outage, when all instances have only just started."""
+"""The limit in seconds after an outage, when all instances have only just started."""
 HARM_TIMEOUT = 15.0
-"""The same if clients are affected: a service has no usable instance, or a proxy avoids one that is ready."""
+"""The limit in seconds if clients are affected: a service has no usable instance, or a proxy avoids a ready one."""
 SETTLING_TIME = 5.0
 """Seconds until the checks of HAProxy and the sentinels have run with the new settings."""
 _TRANSITION_TIMEOUT = 60.0
@@ -26,9 +26,12 @@ _BASELINE_ATTEMPTS = 3
 
 
 def new_problems(before: Report, after: Report, proxies: Collection[str]) -> list[Row]:
-    """Return the problems of each resource that has fewer working instances than *before*, and of worse *proxies*.
+    """Return the problems of each resource with fewer working instances than *before*.
 
-    Instances are counted, because a resource may move. One that the change has removed has no row, and so no problem.
+    The routes of *proxies* that have become wrong are problems too.
+
+    Instances are counted and not compared by node, because a resource may move. A resource that the change has removed
+    has no row, and so no problem.
     """
     fewer = _instances(before, Verdict.OK) - _instances(after, Verdict.OK)
     fewer += _instances(before, Verdict.OK, Verdict.UNKNOWN) - _instances(after, Verdict.OK, Verdict.UNKNOWN)
@@ -56,7 +59,7 @@ def _wrong_routes(report: Report) -> Counter[str]:
 
 
 class Baseline:
-    """Reads the status of the cluster now, as the standard that it must meet after a step. Raises Failed.
+    """Reads the cluster's status now. After a step, the cluster must work at least as well. Raises Failed.
 
     The routes of HAProxy count only on the nodes *proxies*, because the others may not have got the change yet.
     """
@@ -70,11 +73,11 @@ class Baseline:
                 return
         raise Failed(f"the next step could not be checked, so it was not taken. {self._before.summary}")
 
-    def require_like_peers(self, node: str, excused: Collection[str]) -> None:
-        """Raise Failed if a resource fails on *node*, which an earlier run has changed, while it works on another."""
+    def require_like_peers(self, node: str, exempt: Collection[str]) -> None:
+        """Raise Failed if a resource fails on *node*, which an earlier run has changed, but works on another node."""
         working = _instances(self._before, Verdict.OK)
         for row in self._before.problems:
-            if row.node == node and row.resource in working and row.resource not in excused:
+            if row.node == node and row.resource in working and row.resource not in exempt:
                 raise Failed(f"{row.label}: {row.cause}\nThat node has this change already, so no other has got it")
 
     def require_no_harm(self, *, is_outage: bool = False) -> None:
@@ -107,7 +110,8 @@ class Baseline:
             has_waited = time.monotonic() - began > min(_TRANSITION_TIMEOUT, self._pacemaker.timeout / 2)
             if not (rows or is_settled or has_waited):
                 return ["Pacemaker has not finished its transition"]
-            # The last status gets only the rest of the time. If that was too short, it must not hide the cause.
+            # The last status gets only the remaining time, and may have timed out. Its timeout must not hide the cause
+            # that an earlier status has found.
             if rows and all(row.pacemaker == ClusterState.UNKNOWN for row in rows):
                 rows = [*last_seen, *rows]
             else:

@@ -38,10 +38,11 @@ from quorate.lib.errors import Failed
 from quorate.lib.rc import ERR_CONFIGURED
 
 _HOLD_LIFETIME = 20 * 60
-# A long wait asks less often, which prolongs it by at most a tenth.
+# A long wait polls less often. That makes the wait at most 10% longer.
 _POLL_INTERVAL = 1.0
 _LONG_POLL_INTERVAL = 4.0
-# The checks of a status take turns only while there is time. Otherwise they overload a small node, and then time out.
+# Seconds for one status. The status runs its checks one after another only if it has enough time. Otherwise they run
+# together, overload a small node, and time out.
 _STATUS_TIMEOUT = 180
 _SHORTEST_STATUS_TIMEOUT = 20
 _SETTLE_TIMEOUT = 60.0
@@ -55,8 +56,16 @@ _CHOSEN = (
     Code.NOT_STEERED,
     Code.NO_CREDENTIALS,
 )
-"""The causes that no wait would end. A dead BMC must not prevent the replacement of its node."""
+"""The causes that waiting cannot resolve. A dead BMC must not prevent the replacement of its node."""
 _Result = TypeVar("_Result")
+
+
+class _NotYet(Failed):
+    """A wait must continue, because of *problems*."""
+
+    def __init__(self, problems: Sequence[str]) -> None:
+        super().__init__(problems[0])
+        self.problems = problems
 
 
 class PermanentFailure(Failed):
@@ -161,7 +170,7 @@ class Pacemaker:
             try:
                 return push.load(gateway, live, section, target.get("validate-with", ""))
             except StalePlan:
-                # Pacemaker itself changes the configuration when a node joins.
+                # Retry the load, because Pacemaker itself changes the configuration when a node joins.
                 if attempt == _LOAD_ATTEMPTS:
                     raise
 
@@ -234,7 +243,7 @@ class Pacemaker:
         self.wait("the failures to be cleared", lambda: sorted(failed()))
 
     def clean_up(self) -> None:
-        """Erase the failures, so that Pacemaker tries again what it has given up. Sick members stay out."""
+        """Erase the failures, so that Pacemaker retries the starts that it has given up. Banned members stay banned."""
         command = ("quorate-recover", "--cleanup", f"--timeout={math.ceil(min(150, self.timeout))}")
         status = self.status()
         sick = _sick_members(status)
@@ -265,7 +274,8 @@ class Pacemaker:
         """Wait until every instance is ready, and erase what they have recorded while their peers were away."""
         # A cleanup starts the monitors again, and a busy node can make one of them report a warning again.
         for remaining in range(_CLEANUP_ROUNDS, -1, -1):
-            # Their first results arrive before the transition ends.
+            # Wait for the end of the transition, by which time the restarted monitors have delivered their first
+            # results.
             self.settle()
             self.wait_ready("the cluster to be ready", lambda row: True)
             failures = self.status().failures
@@ -327,33 +337,34 @@ class Pacemaker:
         matters: Callable[[Row], bool],
         timeout: float = 0,
         *,
-        excuses: Callable[[Row], bool] = lambda row: False,
+        is_exempt: Callable[[Row], bool] = lambda row: False,
         evidence: Evidence = Evidence.FRESH,
     ) -> Report:
         """Wait until every row of the status that *matters* is OK, and return that status.
 
         A row does not count if it only follows from the operator's choices, such as a topology without a sentinel.
-        Neither does any row of a resource that has a failing instance whose row *excuses* it.
+        A resource is ignored altogether if the row of one of its failing instances *is_exempt*.
         """
-        reports: list[Report] = []
-        # A short wait precedes the stop of a node. One hung check must not use it up, or make the other results old.
+        # The wait before a node stops is short. One hung check must not use all of that time, or let the other results
+        # become outdated.
         limit = min(_STATUS_TIMEOUT, math.ceil(timeout / 2)) if timeout else _STATUS_TIMEOUT
 
-        def problems() -> list[str]:
-            reports[:] = [self.report(limit, evidence)]
+        def ready_report() -> Report:
+            report = self.report(limit, evidence)
             # A degraded instance may serve its clients and still be unfit to replace a peer that is about to stop.
-            reported = [replace(row, resource=row.concerns or row.resource) for row in reports[0].problems]
-            failing = (row for row in reports[0].problems if row.verdict in (Verdict.WARNING, Verdict.CRITICAL))
-            excused = {row.resource for row in failing if excuses(row)}
-            rows = [row for row in reported if matters(row) and row.resource not in excused]
+            reported = [replace(row, resource=row.concerns or row.resource) for row in report.problems]
+            failing = (row for row in report.problems if row.verdict in (Verdict.WARNING, Verdict.CRITICAL))
+            exempt = {row.resource for row in failing if is_exempt(row)}
+            rows = [row for row in reported if matters(row) and row.resource not in exempt]
             if not rows:
-                return []
+                return report
             status = self.status()
             self._require_no_standby(status)
-            return [f"{row.label}: {row.cause}" for row in rows if not is_chosen(row, status.instances)]
+            if problems := [f"{row.label}: {row.cause}" for row in rows if not is_chosen(row, status.instances)]:
+                raise _NotYet(problems)
+            return report
 
-        self.wait(what, problems, timeout)
-        return reports[0]
+        return self.retry(what, ready_report, timeout)
 
     def _require_no_standby(self, status: ClusterStatus) -> None:
         for node in status.nodes:
@@ -361,60 +372,58 @@ class Pacemaker:
                 raise PermanentFailure(f"{node.name} is in standby. End that with: crm node online {node.name}")
 
     def wait(self, what: str, problems: Callable[[], Sequence[str]], timeout: float = 0) -> None:
-        """Wait for *what*, which has happened when there are no *problems*. Their Failed counts as a problem.
+        """Wait for *what* until ``problems()`` returns nothing. If ``problems()`` raises Failed, keep waiting.
 
         A *timeout* in seconds can only shorten the wait.
         """
+
+        def require_no_problems() -> None:
+            if found := problems():
+                raise _NotYet(found)
+
+        self.retry(what, require_no_problems, timeout)
+
+    def retry(self, what: str, action: Callable[[], _Result], timeout: float = 0) -> _Result:
+        """Repeat *action* until it does not raise Failed, and return its result. See :meth:`wait`."""
         seconds = min(timeout or self.timeout, self._remaining())
         outer = getattr(self._waiting, "deadline", math.inf)
         self._waiting.deadline = time.monotonic() + seconds
         try:
-            self._poll(what, problems, seconds)
+            return self._poll(what, action, seconds)
         finally:
             self._waiting.deadline = outer
 
-    def retry(self, what: str, action: Callable[[], _Result], timeout: float = 0) -> _Result:
-        """Repeat *action* until it does not raise Failed, and return its result. See :meth:`wait`."""
-        results: list[_Result] = []
-
-        def problems() -> list[str]:
-            results.append(action())
-            return []
-
-        self.wait(what, problems, timeout)
-        return results[0]
-
     def retry_on_each(self, nodes: Iterable[str], what: str, action: Callable[[str], None]) -> None:
-        """Like :meth:`retry`, but for all *nodes* at the same time, so that a fenced one holds up no other."""
+        """Like :meth:`retry`, but for all *nodes* at the same time, so that a fenced node delays no other node."""
         call_each(lambda node: self.retry(f"{node} {what}", partial(action, node)), nodes)
 
     def _remaining(self) -> float:
-        """Return the seconds for a wait that begins now. One within another ends with it."""
+        """Return the seconds for a wait that begins now. A nested wait inherits the outer deadline."""
         deadline: float = getattr(self._waiting, "deadline", math.inf)
         return max(0.0, min(self.timeout, deadline - time.monotonic()))
 
-    def _poll(self, what: str, problems: Callable[[], Sequence[str]], seconds: float) -> None:
+    def _poll(self, what: str, action: Callable[[], _Result], seconds: float) -> _Result:
         began = time.monotonic()
         deadline = began + seconds
         has_waited = False
         while True:
             asked = time.monotonic()
             try:
-                remaining = problems()
+                result = action()
             except PermanentFailure:
                 raise
             except Failed as failure:
-                remaining = [str(failure)]
-            if not remaining:
+                remaining = failure.problems if isinstance(failure, _NotYet) else [str(failure)]
+            else:
                 if has_waited:
                     self.progress.detail("")
-                return
+                return result
             if (now := time.monotonic()) > deadline:
                 raise Failed(f"waited {seconds:.0f} s for {what}: {'; '.join(remaining[:4])}{self._reasons()}")
             has_waited = True
             self.progress.detail(f"waiting for {what} ({remaining[0][:160]})")
-            # A slow answer means busy nodes. They get as long to work off their backlog as the question took.
-            # Otherwise it grows until their monitors time out, and Pacemaker restarts healthy services.
+            # A slow answer means that the nodes are busy, so pause for at least as long as the query took. Otherwise
+            # the nodes' backlog grows until their monitors time out, and Pacemaker restarts healthy services.
             pause = max(now - asked, min((now - began) / 10, _LONG_POLL_INTERVAL))
             time.sleep(max(_POLL_INTERVAL, min(pause, deadline - now)))
 
@@ -435,13 +444,20 @@ def _state(instance: Instance) -> str:
 
 
 def _is_active(instance: Instance) -> bool:
-    """Pacemaker 3 keeps showing a stopped instance as "Monitoring" on its node if its first monitor was degraded."""
+    """Return whether *instance* is active on a node.
+
+    Pacemaker 3 keeps showing a stopped instance as "Monitoring" on its node if its first monitor was degraded.
+    """
     is_stopped = instance.role == "Stopped" and instance.pending in ("", "Monitoring") and not instance.failed
     return bool(instance.node) and not is_stopped
 
 
 def has_started(instance: Instance) -> bool:
-    """A first monitor can stay pending for minutes. ocf:heartbeat:galera starts its server only when it is promoted."""
+    """Return whether the service of *instance* has started.
+
+    A pending first monitor is ignored, because it can stay pending for minutes. ocf:heartbeat:galera starts its server
+    only when it is promoted.
+    """
     if instance.agent.endswith(":galera") and instance.role == "Unpromoted":
         return False
     return (
@@ -452,13 +468,14 @@ def has_started(instance: Instance) -> bool:
 
 
 def is_chosen(row: Row, instances: Collection[Instance]) -> bool:
-    """Return whether the problem in *row* follows from the configuration, so that no wait would end it."""
+    """Return whether the problem in *row* follows from the configuration, so that waiting cannot resolve it."""
     return row.code in _CHOSEN or any(instance.resource == row.resource and instance.disabled for instance in instances)
 
 
 def failed_starts(status: ClusterStatus, attempts: int = 0) -> list[Failure]:
     """Return the last failure of each instance that has not started. See :meth:`Pacemaker.wait_started`."""
-    # An agent sets INFINITY for its retry delay, from its second failure on. See quorate.lib.ocf.backoff.
+    # From an instance's second failure on, the agent sets the fail count to INFINITY to delay the retry. See
+    # quorate.lib.ocf.backoff.
     places = {
         (fail_count.resource, fail_count.node)
         for fail_count in status.fail_counts
@@ -481,9 +498,9 @@ def starts_to_retry(status: ClusterStatus, attempts: int = 0) -> list[Failure]:
 
 
 def _sick_members(status: ClusterStatus) -> set[tuple[str, str]]:
-    """Return the resource and node of each member that is banned. A cleanup would release it.
+    """Return the resource and node of each member that is banned. A cleanup would end the ban.
 
-    A cluster that is down needs all its members to start again, so those do not count.
+    A cluster that is down needs all its members to start again, so its members are left out.
     """
     started = [(instance.resource, instance.node) for instance in status.instances if has_started(instance)]
     running = {resource for resource, _ in started}
@@ -495,7 +512,10 @@ def _sick_members(status: ClusterStatus) -> set[tuple[str, str]]:
 
 
 def _is_given_up(failure: Failure, status: ClusterStatus) -> bool:
-    """A hard error bans the instance from its node, but another may take it. A fatal one bans it from all."""
+    """Return whether Pacemaker will not retry the instance anywhere.
+
+    A hard error bans the instance only from its node. A fatal error bans the instance from all nodes.
+    """
     if not failure.is_hard:
         return False
     banned = {other.node for other in status.failures if other.is_hard and other.resource == failure.resource}

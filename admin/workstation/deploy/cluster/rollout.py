@@ -29,13 +29,16 @@ DRAIN_TIMEOUT = 30.0
 SQL_DRAIN_TIMEOUT = 35.0
 """Seconds until every pool has replaced the connections that it uses: the rendered connection_recycle_time is 30 s."""
 ONE_NODE = "it runs on only one node"
-"""A cause of an outage."""
+"""The reason, as shown to the operator, why the restart of a service with one instance is an outage."""
 
 _BOOT_MARKER = "/run/quorate-deploy.boot"
 
 
 def restart_order(status: ClusterStatus, nodes: Sequence[str]) -> list[str]:
-    """Return *nodes* with the failed ones first, and otherwise backwards, because the first has the SQL clients."""
+    """Return *nodes* with the failed nodes first.
+
+    Otherwise the order is reversed, because the first node is the SQL writer.
+    """
     working = [instance.node for instance in status.instances if instance.healthy and instance.clone]
     failed = {failure.node for failure in status.failures if failure.operation.endswith("_start_0")}
     most = max(map(working.count, nodes), default=0)
@@ -49,7 +52,7 @@ def single_instances(site: Site) -> dict[str, str]:
 
 
 def restart_outages(pacemaker: Pacemaker, site: Site, services: Collection[str]) -> dict[str, str]:
-    """Return why those of *services* stop serving that cannot restart one node at a time, by their primitive's id."""
+    """Return ``{primitive id: cause}`` for each of *services* that cannot restart without an outage."""
     causes = {name: cause for name, cause in single_instances(site).items() if name in services}
     cause = _two_broker_outage(pacemaker, site) if "rabbitmq" in services else ""
     if cause:
@@ -108,7 +111,8 @@ class Rollout:
             while_stopped()
             return
         self._require_peers(node, resources, may_repair=may_repair)
-        # The services of a node reach the database only through its HAProxy, so they get no request until that is back.
+        # The services of a node reach the database only through that node's HAProxy. So if HAProxy restarts, drain all
+        # APIs of the node until it is back.
         proxy = objects.primitive_of(live, "haproxy") if "haproxy" in services else ""
         apis = [name for name, service in self._site.services.items() if proxy and service.is_http]
         with self._drained(node, {*services, *apis}):
@@ -120,7 +124,7 @@ class Rollout:
                 self._pacemaker.release()
             if proxy:
                 self._pacemaker.wait_started([proxy], node, attempts=2)
-        # A bad setting fails every time, but a join can lose a race.
+        # Allow a second attempt: a bad setting fails every start, but a member's join can fail once because of a race.
         self._pacemaker.wait_started(resources, node, attempts=2)
         self._pacemaker.wait_node_ready(node, resources)
 
@@ -203,7 +207,11 @@ class Rollout:
                 forget.remove_member(gateway, forget.check_removal(gateway, node))
 
     def _require_quorum_without(self, node: str) -> None:
-        """Count the members that Pacemaker knows, whatever the topology lists. Two nodes have Corosync's two_node."""
+        """Raise Failed if the cluster would lose its quorum without *node*.
+
+        This counts the members that Pacemaker knows, whatever the topology lists. A cluster of two nodes keeps its
+        quorum through Corosync's ``two_node``.
+        """
         members = [member for member in self._pacemaker.status().nodes if not member.remote]
         votes = sum(member.online and not member.unclean for member in members if member.name != node)
         if len(members) > 2 and 2 * votes <= len(members):
@@ -221,7 +229,8 @@ class Rollout:
         running = self._resources_on(node).intersection(resources)
         peers = set(self._cluster.nodes) - {node}
         if all(member.name in self._cluster.nodes for member in self._pacemaker.status().nodes if not member.remote):
-            # A stopped instance of a service that runs on only some nodes has no node. It may be a leaving node's.
+            # A stopped instance of a service that runs on only some nodes has the node "". Wait for such an instance
+            # only if no node is leaving, because it may belong to the leaving node.
             peers.add("")
 
         def matters(row: Row) -> bool:
@@ -232,12 +241,15 @@ class Rollout:
         stateless = {objects.primitive_of(live, name) for name in openstack}
 
         def is_useless(row: Row) -> bool:
-            """Such an instance needs no replacement. If all have failed, waiting would prevent their repair."""
+            """Return whether *row* is a stateless instance on *node* that may be repaired without ready peers.
+
+            A failed instance needs no replacement. If all instances have failed, waiting would prevent their repair.
+            """
             return may_repair and row.resource in stateless and row.node == node
 
         if running:
             what = f"the other nodes to be ready to replace {node}"
-            self._pacemaker.wait_ready(what, matters, PEER_TIMEOUT, excuses=is_useless)
+            self._pacemaker.wait_ready(what, matters, PEER_TIMEOUT, is_exempt=is_useless)
         if objects.primitive_of(live, "rabbitmq") in running:
             what = f"the queues to have enough replicas without the broker on {node}"
             self._pacemaker.wait(what, lambda: self._queues_that_need(node))
@@ -277,7 +289,8 @@ class Rollout:
             return []
 
         def drain(proxy: str) -> None:
-            # A server that the operator has drained stays so afterwards.
+            # Drain only the servers that are UP, so that a server which the operator has drained is not enabled
+            # afterwards.
             names = [f"{row['# pxname']}/{node}" for row in servers(proxy) if str(row.get("status"))[:2] == "UP"]
             if names:
                 shell.run(self._cluster.remote, proxy, "haproxy", "drain", *names)
@@ -295,12 +308,12 @@ class Rollout:
             self.undrain(proxies)
 
     def end_temporary_measures(self) -> None:
-        """Start the instances that an interrupted run has stopped, and return the servers that it has drained."""
+        """Start the instances that an interrupted run has stopped, and enable the servers that it has drained."""
         self._pacemaker.release()
         self.undrain(self._cluster.nodes)
 
     def undrain(self, nodes: Collection[str]) -> None:
-        """Return the servers that this run or an interrupted one has drained in the HAProxy of *nodes*."""
+        """Enable the servers that this run or an interrupted one has drained in the HAProxy of *nodes*."""
 
         def undrain(node: str) -> None:
             with suppress(Unreachable):

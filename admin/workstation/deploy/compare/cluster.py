@@ -171,7 +171,7 @@ def _compare_running_cluster(
 def _devices_to_check(live: etree._Element, target: etree._Element, wanted: etree._Element) -> dict[str, float]:
     """Return the timeouts of the fence devices that get other settings, or less time, when *target* is loaded."""
     changed = objects.changed_devices(live, target)
-    # The check would lack a password that only the CIB has.
+    # A device cannot be tested if it has a parameter, such as a password, that is in the CIB but not in the topology.
     untestable = objects.changed_devices(target, wanted)
     before = fencing_timeouts(live)
     return {
@@ -184,7 +184,10 @@ def _devices_to_check(live: etree._Element, target: etree._Element, wanted: etre
 def _with_new_parameters(
     session: Session, cib: TargetCib, diff: ClusterDiff, live: LiveState, target: etree._Element
 ) -> ClusterDiff:
-    """Return *diff* with the restarts that parameters need. An instance that is stopped gets them at once."""
+    """Return *diff* with each node's resources that have outdated parameters, and with the restarts that NDB needs.
+
+    Only resources that run on several nodes are listed. A stopped instance needs no restart for its new parameters.
+    """
     hosts: dict[str, list[str]] = {}
     for instance in live.status.instances:
         if instance.node in session.cluster.nodes:
@@ -222,7 +225,10 @@ def _require_unused_addresses(session: Session, cib: TargetCib, live: etree._Ele
 
 
 def _checkable(session: Session, files: NodeFiles, node: NodeDiff) -> NodeDiff:
-    """Return *node* without the new files whose owner may only come with a missing package."""
+    """Return *node* with only the files that can be validated now.
+
+    A new file is left out if its owner may be an account that a missing package creates.
+    """
     if not (node.packages or node.prepares_ndb):
         return node
     present = session.facts[node.name].files

@@ -23,7 +23,7 @@ from quorate.cib.topology.model import Listener
 from quorate.lib.errors import Failed, Problem
 
 _CATALOG_TIMEOUT = 20.0
-"""Seconds for Keystone to answer. That outlasts a failover, which must not turn a move into an outage."""
+"""Seconds for Keystone to answer. This is longer than a failover, so a failover does not force an outage."""
 _UNKNOWN_CATALOG = (
     "Keystone does not answer, so its catalog can follow the front end only during an outage. "
     "If you repair Keystone first, a new address or port needs none"
@@ -42,7 +42,7 @@ def with_endpoints(
     is_resumed = diff.is_pending(markers.MOVE)
     stops_anyway = diff.outages.keys() >= {keystone, objects.primitive_of(live.cib, "haproxy")}
     if not stops_anyway:
-        # This comes first, because the login could otherwise go to another service.
+        # Check the ports before the login to Keystone, which could otherwise send the password to another service.
         front_end.require_free_ports(present, wanted)
     if any(instance.resource == keystone and instance.healthy for instance in live.status.instances):
         diff = _with_catalog(session, diff)
@@ -103,7 +103,8 @@ def _with_catalog(session: Session, diff: ClusterDiff) -> ClusterDiff:
 
 
 def _with_move(site: Site, diff: ClusterDiff, old: front_end.OldFrontEnd) -> ClusterDiff:
-    # A service can also have an old address from the catalog as it was before an earlier run.
+    # Restart the catalog's clients even if the catalog is up to date: a service may have read an old address before an
+    # earlier run changed the catalog.
     if diff.catalog or old.hosts:
         clients = front_end.catalog_clients(site)
         diff = replace(diff, nodes=tuple(node.with_restarts(site, clients) for node in diff.nodes))
@@ -117,13 +118,13 @@ def _with_move(site: Site, diff: ClusterDiff, old: front_end.OldFrontEnd) -> Clu
 def _with_outage(site: Site, diff: ClusterDiff, live: etree._Element) -> ClusterDiff:
     """Return *diff* with an outage for an internal URL that ends when HAProxy gets its new file.
 
-    That is so if its protocol changes, or if the old file was written by hand. While only some proxies have
-    changed, the one URL in the catalog would be wrong for the others. Nor is the old front end kept while Keystone
-    does not answer, because it can be the cause.
+    The URL stops working if its protocol changes, or if the old haproxy.cfg was written by hand. While only some
+    proxies have the new file, the one URL in the catalog would be wrong for the other proxies. The old front end is not
+    kept while Keystone does not answer either, because the old front end can be the cause of that failure.
     """
     if not any("haproxy" in node.restarts for node in diff.running):
         return diff
-    # If Keystone stops anyway, there is no outage to avoid.
+    # If Keystone is stopped on all nodes anyway, there is no outage to avoid.
     if not diff.knows_catalog and objects.primitive_of(live, "keystone") not in diff.outages:
         diff = diff.with_warnings([_UNKNOWN_CATALOG])
     names = ("haproxy", "keystone", *sorted(front_end.catalog_clients(site)))

@@ -22,7 +22,8 @@ def compare_node(
     restarts = {name for file in changed for name in file.read_by}
     restarts |= {name.removeprefix(markers.RESTART) for name in facts.pending if name.startswith(markers.RESTART)}
     if facts.agents != agents:
-        # Every action starts a new agent process, but the sentinel keeps running.
+        # Only the sentinel must restart for new agents: it keeps running, whereas every action starts a new agent
+        # process.
         restarts.add(SENTINEL)
     missing = [name for name in projects.packages(site, node.name) if name not in facts.installed]
     fence_agents = {device.agent for device in site.topology.fencing}

@@ -1,4 +1,7 @@
-"""Find the services whose instances cannot change one node at a time. Each result maps them to the cause, as text."""
+"""Find the services whose instances cannot change one node at a time.
+
+Each result maps such a service to the cause, as text.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,7 @@ from lxml import etree
 
 from quorate.admin.workstation.deploy.cib import objects, parameters
 from quorate.admin.workstation.deploy.cluster.pacemaker import LiveState
-from quorate.admin.workstation.deploy.cluster.rollout import ONE_NODE, restart_outages
+from quorate.admin.workstation.deploy.cluster.rollout import restart_outages, single_instances
 from quorate.admin.workstation.deploy.compare import queues
 from quorate.admin.workstation.deploy.differences import ClusterDiff, NodeDiff
 from quorate.admin.workstation.deploy.nodes import markers
@@ -40,17 +43,19 @@ def find(session: Session, diff: ClusterDiff, live: etree._Element, target: etre
         if marker.startswith(markers.STOP_EVERYWHERE):
             causes[marker.removeprefix(markers.STOP_EVERYWHERE)] = "an interrupted run had begun to do that"
     restarts = {name for node in diff.running for name in node.restarts | node.new_parameters}
-    for name, cause in restart_outages(session.running_pacemaker(), session.site, restarts).items():
-        # Old and new URLs work side by side, so even a service without a peer needs only its restart.
-        if not (diff.moves_from and cause == ONE_NODE):
-            causes[name] = cause
+    if diff.moves_from:
+        # Old and new URLs both work during a move of the front end, so even a service with one instance is only
+        # restarted, and need not stay stopped during the change.
+        restarts -= single_instances(session.site).keys()
+    causes |= restart_outages(session.running_pacemaker(), session.site, restarts)
     for name, cause in incompatible_services(session.site, diff.running, session.facts).items():
         causes[objects.primitive_of(live, name)] = cause
     return {name: cause for name, cause in causes.items() if name in present}
 
 
 def _stopped_by_pacemaker(live: etree._Element, target: etree._Element) -> dict[str, str]:
-    # The steps avoid the restarts that only a probe record would cause, and move the resources of leaving nodes.
+    # Not every restart that the scheduler predicts is an outage. The deployment avoids the restarts that only a probe
+    # record would cause, and moves the resources of leaving nodes.
     before = history_workarounds.clear_stale_history(objects.without_hold(live))
     after = history_workarounds.clear_stale_history(objects.without_hold(target))
     causes = {}
@@ -65,7 +70,7 @@ def incompatible_services(site: Site, nodes: Collection[NodeDiff], facts: Mappin
     """Return the services that the running *nodes* could not restart beside unchanged peers."""
     restarts = {name for node in nodes for name in node.restarts} - {SENTINEL}
     had_tls = any(facts[node.name].tls_everywhere for node in nodes)
-    # Only the files of these services show that TLS is off.
+    # Only the files of the broker and the database show whether TLS is on or off.
     witnesses = {"rabbitmq"}
     if site.database and database.databases(site):
         witnesses.add(site.database.name)
@@ -82,7 +87,8 @@ def incompatible_services(site: Site, nodes: Collection[NodeDiff], facts: Mappin
         for path in node.files
         if path.endswith("/.erlang.cookie") and path in facts[node.name].files
     ]
-    # A minority has only lost the cookie that is in use, and gets it back with its own restart.
+    # If only a minority of the brokers has another Erlang cookie, the cluster's cookie does not change. Each of those
+    # brokers gets the cookie back in a rolling restart.
     if other_cookies and 2 * len(other_cookies) >= sum(node.name in site.services["rabbitmq"].hosts for node in nodes):
         causes["rabbitmq"] = "the Erlang cookie changes"
     return causes

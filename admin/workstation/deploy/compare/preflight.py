@@ -31,9 +31,9 @@ from quorate.lib.untrusted import printable
 
 _FENCE_TIMEOUT = 60.0
 _ATTEMPTS = 2
-"""Pacemaker also tries a fence device twice."""
+"""The attempts for the monitor of a fence device. Pacemaker also tries a fence device twice."""
 _NEED_A_CLUSTER = ("fence_mpath", "fence_sbd", "fence_scsi", "fence_watchdog")
-"""Their monitors pass only after Pacemaker has unfenced the node, or while the daemon sbd runs."""
+"""The fence agents whose monitors pass only after Pacemaker has unfenced the node, or while the daemon sbd runs."""
 
 
 def advice(site: Site) -> tuple[str, ...]:
@@ -96,7 +96,10 @@ class _NodeSubset:
 
 
 def blocked_nodes(cluster: Cluster, members: Sequence[str]) -> list[str]:
-    """Describe the lost nodes that the sentinels of *members* still block. The doctor would blame a firewall."""
+    """Describe the lost nodes that the sentinels of *members* still block.
+
+    The doctor could mistake such a block for a wrong firewall rule.
+    """
     return [
         f"{member} blocks {address}"
         for member in members
@@ -130,7 +133,7 @@ def _floating_addresses(topology: Topology, node: str) -> dict[str, dict[str, st
 
 
 def _interface(parameters: Mapping[str, str]) -> str:
-    """IPaddr2 reads ``eth0:1`` as the interface eth0 with a label."""
+    """Return the interface in the parameter ``nic``. IPaddr2 reads ``eth0:1`` as the interface eth0 with a label."""
     return parameters.get("nic", "").partition(":")[0]
 
 
@@ -189,7 +192,7 @@ def check_fencing(cluster: Cluster, timeouts: Mapping[str, float]) -> list[str]:
         is_stopped = dict(device.meta).get("target-role", "").lower() == "stopped"
         if is_stopped or device.agent in _NEED_A_CLUSTER or not device.agent.startswith("fence_"):
             continue
-        # In turn, because a power switch may allow only one session.
+        # Test the devices one at a time, because a power switch may allow only one session.
         users = [node for node in cluster.nodes if node != device.avoids]
         faults = [fault for node in users if (fault := _measure(cluster, device, node, timeouts[device.name]))]
         warnings += [f"warning: fencing: {fault}" for fault in faults]
@@ -224,11 +227,11 @@ def _monitor(cluster: Cluster, device: FencingDevice, node: str) -> str:
     """Return why the monitor fails, or "". See doc/FenceAgentAPI.md in https://github.com/ClusterLabs/fence-agents."""
     parameters = dict(device.parameters)
     options = {name: value for name, value in parameters.items() if not name.startswith("pcmk_")}
-    # A mistake in this parameter must not switch anything off.
+    # Validate pcmk_monitor_action, because a wrong value must not make the test switch a machine off.
     action = parameters.get("pcmk_monitor_action", "")
     options["action"] = action if action in ("list", "metadata", "status") else "monitor"
     stdin = "".join(f"{name}={value}\n" for name, value in options.items())
-    # With this variable, the agents turn their own short timeouts off, as they do under Pacemaker.
+    # With the variable PCMK_service, the fence agents turn their own short timeouts off, as they do under Pacemaker.
     argv = ["env", "PCMK_service=pacemaker-fenced", device.agent]
     limits = (
         duration.milliseconds(operation.timeout) or 0 for operation in device.operations if operation.name == "monitor"
@@ -238,7 +241,8 @@ def _monitor(cluster: Cluster, device: FencingDevice, node: str) -> str:
         result = cluster.exec(node, argv, stdin=stdin, timeout=seconds, check=False)
     except TimedOut:
         return f"the device {device.name} does not answer {node} within {seconds:.0f} s"
-    # The agents end with the cause and a hint about --help. The cause can quote a command with the password.
+    # A fence agent's output ends with the cause and a hint about --help. The cause can quote a command with the
+    # password, so it is redacted.
     lines = [line for line in redact(result.err or result.out).splitlines() if line.strip()]
     cause = printable(" ".join(lines[-2:]))[-300:] or f"exit code {result.rc}"
     return f"the device {device.name} does not work from {node}: {cause}" if result.rc else ""

@@ -1,7 +1,7 @@
 """Choose the type of OpenStack's queues, and recognise a change of it.
 
 A client cannot declare a queue that exists with another type. RabbitMQ forgets the transient queues and exchanges once
-all brokers have stopped. Durable classic queues are deleted while they are empty. Any other is left to the operator.
+all brokers have stopped. Durable classic queues are deleted while they are empty. The operator deletes the rest.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ def to_delete(durable: Sequence[DurableQueue], file: ConfigFile) -> tuple[str, .
                 "consumer, so nothing was changed. Start its consumer, or discard them with `rabbitmqctl purge_queue`"
             )
         return tuple(queue.name for queue in classic)
-    # RabbitMQ cannot delete a quorum queue only if it is empty.
+    # Only classic queues are deleted, because RabbitMQ does not support --if-empty for quorum queues.
     obstacles = [queue.name for queue in durable if not (queue.is_classic and "amqp_durable_queues" in options)]
     if obstacles:
         raise Problem(

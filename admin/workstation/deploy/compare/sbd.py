@@ -62,7 +62,7 @@ def require_working_sbd(remote: Remote, facts: Mapping[str, Facts], cib: etree._
         return
     inspect = partial(_inspect, remote, facts)
     if view.watchdog:
-        # This agent limits watchdog fencing to some nodes.
+        # A fence_watchdog device limits watchdog fencing to the nodes in its host list.
         limit = next((device.hosts for device in view.devices if device.primitive.type == "fence_watchdog"), None)
         _check_watchdog(view, call_each(inspect, _targets(view, facts, limit)))
     for device in view.devices:
@@ -115,7 +115,8 @@ def _inspect(remote: Remote, facts: Mapping[str, Facts], node: str) -> SbdSetup:
             raise _refusal(f"{disk} has no complete header on {node}", create)
         disks[disk] = DiskHeader(header[1], int(header[2]), int(header[3]))
 
-    # Otherwise, systemd starts sbd together with Corosync, and starts neither if sbd fails.
+    # Check sbd's process only where Pacemaker runs. On a stopped node, systemd starts sbd together with Corosync, and
+    # starts neither if sbd fails.
     if facts[node].runs_pacemaker:
         restart = "It starts only together with Corosync, so reboot the nodes in turn"
         titles = output(["pgrep", "--uid", "0", "--list-full", "--exact", "sbd"], "sbd is not running", restart)

@@ -100,7 +100,10 @@ class NdbSetup:
                 _require_directory(node, service, found, was_sql_node=True)
 
     def _open_archive(self, facts: Mapping[str, MachineFacts]) -> Archive | None:
-        """A missing file that no node needs must not block a repair, for example from another workstation."""
+        """Return the archive of ``config.ndb-archive``, or None if there is none.
+
+        A missing file is accepted if no node needs it, so that a repair is also possible from another workstation.
+        """
         path = self._site.config.ndb_archive
         if not path:
             return None
@@ -186,7 +189,8 @@ class NdbSetup:
 def require_same_data(live: etree._Element, target: etree._Element, used: Collection[str]) -> None:
     """Raise Problem if the CIB *target* changes the directory of data nodes that are among the *used* primitives.
 
-    The agent's record that there has been data is beside the old directory, so it would create an empty cluster.
+    The agent records beside the old directory that the node has had data. With a new directory, the agent would not
+    find that record, and would create an empty cluster.
     """
     path = "configuration/resources//primitive[@type='ndb-data'][@id=$id]"
     value = "string(instance_attributes/nvpair[@name='datadir']/@value)"
@@ -238,6 +242,6 @@ def _require_fit(node: str, facts: MachineFacts, archive: Archive) -> None:
     if facts.architecture != archive.architecture:
         cause = f"config.ndb-archive: {archive.path} is for {archive.architecture}, but {node} is {facts.architecture}"
         raise _refusal(cause, "Name an archive for that architecture")
-    # The compressed copy is there at the same time.
+    # Allow for 1.5 times the unpacked size, because the compressed archive is on the disk at the same time.
     if facts.free_kib * 1024 < (needed := archive.size * 3 // 2):
         raise _refusal(f"{node} has too little space for {PREFIX}", f"It needs {needed // 2**20 + 1} MiB")

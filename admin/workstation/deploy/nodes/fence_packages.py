@@ -1,4 +1,7 @@
-"""The Debian packages of the fence agents. Debian 12 has one for nearly all, and Debian 13 one for each."""
+"""The Debian packages of the fence agents.
+
+Debian 12 has nearly all agents in one package, and Debian 13 has a package for each agent.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,7 @@ _TOOLS = {
     **dict.fromkeys(("apc", "virsh", "ilo-ssh"), "openssh-client"),
     **dict.fromkeys(("apc-snmp", "cisco-mds", "eaton-snmp", "ibmblade", "ifmib", "intelmodular", "ipdu"), "snmp"),
 }
-"""What the agents run. Debian 12's package does not depend on these."""
+"""The packages of the programs that the fence agents run. Debian 12's fence-agents does not depend on them."""
 
 
 def _family(agent: str) -> str:
@@ -44,7 +47,7 @@ def fence_tools(agents: Iterable[str]) -> list[str]:
 def fence_packages(agents: Iterable[str], system: str) -> list[str]:
     """Return the sorted packages of *agents*, such as ``fence_ipmilan``, on a *system* such as ``debian 13``.
 
-    An agent that Debian 13 does not have gets none there. The check of the fencing devices reports it.
+    No package is returned for an agent that Debian 13 does not have. The check of the fence devices reports that agent.
     """
     packages = set()
     for name in map(_family, agents):

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 
+from quorate.admin.node.status.activities import lock_owner
 from quorate.admin.workstation.cluster import Cluster
 from quorate.admin.workstation.deploy import shell
 from quorate.lib.cluster.parallel import call_each
@@ -27,7 +28,7 @@ class Lock:
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._owner = f"process {os.getpid()} on {socket.gethostname()}"
+        self._owner = lock_owner()
         self._rival = ""
 
     @contextmanager
@@ -37,7 +38,7 @@ class Lock:
         claimed = []
         renewal = threading.Thread(target=self._renew, args=(done,), daemon=True)
         try:
-            # In a fixed order, so that one of two simultaneous runs succeeds.
+            # Lock the nodes in a fixed order, so that one of two simultaneous runs gets all the locks.
             for node in sorted(self._cluster.nodes):
                 try:
                     owner = self._claim(node, LIFETIME)

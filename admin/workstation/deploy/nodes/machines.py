@@ -11,7 +11,7 @@ from quorate.lib.cluster.remote import TimedOut
 from quorate.lib.errors import Failed
 
 LOG = "/var/log/quorate-deploy.log"
-"""The output of apt and of the schema migrations."""
+"""The log on each node for the output of apt and of the schema migrations."""
 PACKAGE_FILE = "/var/cache/quorate-agents.deb"
 LONG_TIMEOUT = 86400.0
 """Seconds for apt, a migration or the stop of a node. In effect, the timeout of the change limits these."""
@@ -30,7 +30,7 @@ def run_to_completion(
 ) -> str:
     """Run *argv* so that it finishes even if this program is killed, and return the end of its output.
 
-    An error names the command by its *title*, and that of a timeout ends with *timeout_advice*.
+    An error message names the command by its *title*. The message for a timeout ends with *timeout_advice*.
     """
     try:
         result = cluster.exec(node, shell.command("to_completion", *argv), timeout=LONG_TIMEOUT, env=env, check=False)

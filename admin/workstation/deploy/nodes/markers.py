@@ -16,7 +16,7 @@ from quorate.lib.cluster.parallel import call_each
 RUN = "run"
 """A run has begun and not finished."""
 PREPARE = "prepare"
-"""A run has begun to set the node up. This counts only while nothing shows that the node has served since."""
+"""A run has begun to set the node up. The marker is ignored if anything shows that the node has served since."""
 PASSWORDS = "passwords"
 """The site's passwords are newer than the node's."""
 OLD_ACCOUNTS = "old-accounts"
@@ -32,7 +32,7 @@ STOP_EVERYWHERE = "stop-everywhere."
 RESTORE = "restore"
 """A restore has begun to stop the services, and has not finished."""
 RESTORE_STEP = "restore."
-"""The prefix for the id of a restore and the number of a step. Unlike the others, it records finished work."""
+"""The prefix for the id of a restore and the number of a step. Unlike other markers, this records finished work."""
 
 _STEPS = (RUN, PREPARE, PASSWORDS, OLD_ACCOUNTS, PLAIN_LOGINS, MOVE, RESTORE)
 

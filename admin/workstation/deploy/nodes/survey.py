@@ -72,7 +72,7 @@ class CorosyncConf:
 class Questions:
     """What to look for on a machine, besides what every survey reports.
 
-    *options* are the paths of oslo.config files. Of those, the type of the queues and the lifetime of tokens are read.
+    *options* are the paths of oslo.config files, from which the type of the queues and the lifetime of tokens are read.
     """
 
     files: Sequence[ConfigFile] = ()
@@ -99,9 +99,9 @@ class Facts:
     Attributes:
         system: The distribution and its release, such as ``debian 12``.
         subnets: The IPv4 networks on its links, such as ``192.0.2.0/24``. Empty if it has no ``ip`` command yet.
-        interfaces: Those of the wanted network interfaces that exist.
-        pending: Its :mod:`.markers`.
-        record: Its site and revision. A node whose files were installed by hand has none.
+        interfaces: The network interfaces in the question that exist.
+        pending: The machine's :mod:`.markers`.
+        record: The machine's site and revision. A node whose files were installed by hand has none.
         is_busy: Whether apt or a schema migration of an earlier run is still running.
         corosync_key: The SHA-256 of Corosync's key, or "".
         tls_everywhere: Whether its broker or its database's accounts have the settings of ``tls: all``.
@@ -110,9 +110,9 @@ class Facts:
         agents, agents_version: The :func:`agents_digest` and the version of the installed agents, or "".
         data: Printable text, only for messages, that shows that a database, a broker or a cluster has been in use.
         has_proxy: Whether HAProxy's configuration has a listener.
-        listeners: Those of them that Quorate has rendered for a service.
-        size: Its processors and memory, within the limits of its cgroup.
-        installed: Those of the wanted packages and programs that are present.
+        listeners: The listeners of HAProxy that Quorate has rendered for a service.
+        size: The machine's processors and memory, within the limits of its cgroup.
+        installed: The packages and programs in the question that are present.
         options: The :func:`simple_options` of each wanted file that root owns, by path.
         files: The :func:`fingerprint` of each wanted file that exists, by path.
         keys: The keys by index of each of Keystone's repositories, by the name of its directory.
@@ -256,7 +256,7 @@ def _record(data: bytes) -> NodeRecord | None:
 
 
 def _keys(data: bytes) -> dict[str, bytes]:
-    """Like Keystone, ignore the files that are not named by a number."""
+    """Return the keys of a repository by index. Like Keystone, ignore the files that are not named by a number."""
     fields = data.split(b"\0")
     return {
         index.decode(): key.strip()

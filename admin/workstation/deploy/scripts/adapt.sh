@@ -8,7 +8,7 @@ needs() {
     needed="${needed:+$needed, }\"$1\""
     $applies
 }
-# Horizon's package enables this site without mod_ssl, so Apache would not start.
+# On Debian 12, Horizon's package enables this site without mod_ssl, so Apache would not start.
 site=/etc/apache2/sites-enabled/default-ssl.conf
 if [ -e $site ] && [ ! -e /etc/apache2/mods-enabled/ssl.load ] && needs $site; then
     a2dissite -q default-ssl >&2

@@ -77,7 +77,10 @@ class Keystone:
         return self.change(f"create the {kind} {label}", "POST", f"/{kind}s", {kind: fields}).get(kind, {"id": "new"})
 
     def add_user(self, name: str, password: str, project: str, roles: list[str]) -> None:
-        """An existing user keeps the password, because a change would revoke the user's tokens."""
+        """Create the user if it is missing, with its *roles* in *project*.
+
+        An existing user keeps the password, because a change would revoke the user's tokens.
+        """
         project_id = self.ensure("project", project, {"name": project, **DOMAIN})["id"]
         user = self.ensure("user", name, {"name": name, **DOMAIN}, {"password": password})["id"]
         path = f"/projects/{project_id}/users/{user}/roles"
@@ -104,7 +107,10 @@ class Keystone:
                 self.change(f"disable the user {name}", "PATCH", f"/users/{user['id']}", {"user": {"enabled": False}})
 
     def use_endpoints(self, region: str, requests: dict[str, str]) -> list[str]:
-        """Send the request for its type to each URL that the token's catalog has in *region*, and return the URLs."""
+        """Send a request to each URL that the token's catalog has in *region*, and return the URLs.
+
+        *requests* has the path to request for each service type.
+        """
         used = {
             endpoint["url"]: requests[service["type"]]
             for service in self.catalog

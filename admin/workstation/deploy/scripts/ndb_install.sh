@@ -17,7 +17,7 @@ mkdir -p lib/private
 # Debian 13 has renamed this library. Its interface has not changed on 64-bit machines.
 library=/usr/lib/$(uname -m)-linux-gnu/libaio.so.1t64
 if [ -e "$library" ] && [ ! -e lib/private/libaio.so.1 ]; then ln -s "$library" lib/private/libaio.so.1; fi
-# Topologies for version 0.2.0 name this directory in --plugin-dir.
+# Stored topologies may name this directory in --plugin-dir.
 ln -s lib/plugin plugin
 
 version=$3 digest=$4

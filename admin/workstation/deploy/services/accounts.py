@@ -21,7 +21,10 @@ from quorate.lib.probes.haproxy import CHECK_USER
 UPGRADE_TIMEOUT = 120.0
 """Seconds for a database server to finish starting. The upgrade of its system tables takes about ten."""
 CLIENT_OPTIONS = ("--batch", "--binary-mode", "--local-infile=0")
-"""Root runs the client. With these, neither a server nor the SQL that it supplies can run a command or read a file."""
+"""Options for the SQL client, which runs as root.
+
+With these options, neither a server nor the SQL that it supplies can run a command or read a file.
+"""
 
 
 def sql(cluster: Cluster, node: str, statements: str | bytes, *options: str, client: str = "mariadb") -> str:
@@ -29,7 +32,8 @@ def sql(cluster: Cluster, node: str, statements: str | bytes, *options: str, cli
     argv = [client, *CLIENT_OPTIONS, "--skip-column-names", *options]
     result = cluster.exec(node, argv, stdin=statements, timeout=300, check=False)
     if result.rc:
-        # The lines above the last one quote the statement, which may contain a password.
+        # Report only the last line of the error, because the earlier lines quote the statement, which may contain a
+        # password.
         raise Failed(f"{node}: the database answered: {result.last_line()}")
     return result.out
 
@@ -93,7 +97,7 @@ class Accounts:
         self._secrets = secrets
 
     def create(self, rendered: Rendered) -> None:
-        """Create what the *rendered* files use. Of the existing accounts, only those of the checks are reset."""
+        """Create the accounts that the *rendered* files use. Only the health checks' existing accounts are reset."""
         # A server that has started may still be joining, or be waiting for its promotion.
         attempts = {
             "the database to accept the accounts": lambda: self._create_in_database(rendered),
@@ -114,7 +118,10 @@ class Accounts:
             self._change(node, files[database.ACCOUNTS] + files.get(database.DURABLE_COMMIT, b""))
 
     def allow_plain_logins(self) -> None:
-        """Undo the ``REQUIRE SSL`` of a site with TLS. accounts.sql does not: an operator may have set it."""
+        """Undo the ``REQUIRE SSL`` of a site with TLS.
+
+        accounts.sql never removes that requirement, because an operator may have set it.
+        """
         users = map(self._secrets.account, database.databases(self._site))
         statements = "".join(f"ALTER USER IF EXISTS '{user}'@'%' REQUIRE NONE;" for user in users)
 
@@ -175,7 +182,11 @@ class Accounts:
         return self._hosts(self._site.database.name) if self._site.database else []
 
     def _independent_servers(self) -> list[str]:
-        """Galera replicates accounts. Each SQL node of NDB has its own, which so survive an initial restart."""
+        """Return the database nodes on which accounts must be changed.
+
+        One is enough for Galera, which replicates accounts. Each NDB SQL node has its own accounts, which survive an
+        initial restart.
+        """
         hosts = self._database_hosts()
         return list(self._site.services["ndb-sql"].hosts) if hosts and "ndb-sql" in self._site.services else hosts[:1]
 

@@ -15,7 +15,7 @@ import yaml
 
 from quorate.admin.workstation.cluster import Cluster
 from quorate.admin.workstation.deploy import projects, shell
-from quorate.admin.workstation.nodeconfig import openstack
+from quorate.admin.workstation.nodeconfig import openstack, policies
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.admin.workstation.nodeconfig.site import Location, Site
 from quorate.cib.topology.model import Node
@@ -25,11 +25,11 @@ from quorate.lib.system.addresses import bracketed
 from quorate.lib.untrusted import printable
 
 ADMIN_PASSWORD = "admin-password"
-"""The name of the secret."""
+"""The name of the secret with the password of Keystone's user ``admin``."""
 MOVE = "change the {} endpoint {} to {}"
 """How scripts/keystone_admin.py reports an endpoint's interface, old URL and new URL."""
 WRONG_PASSWORD = 3
-"""The exit code of that program if Keystone refuses the administrator's login."""
+"""The exit code of scripts/keystone_admin.py if Keystone refuses the administrator's login."""
 
 
 class User(NamedTuple):
@@ -50,13 +50,13 @@ class Keystone:
         self._secrets = secrets
 
     def service_users(self) -> list[User]:
-        """Return the users with which the services and the hypervisors log in.
-
-        Hypervisors need the role admin too. Placement accepts no other before 2023.2, and in 2025.1 Neutron still
-        shows other projects' networks only to that role.
-        """
-        logins = (openstack.service_login(self._secrets, project) for project in self._projects())
-        return [User(name, password, "service", ("admin", "service")) for name, password in logins]
+        """Return the users with which the services and the hypervisors log in."""
+        users = []
+        for project in self._projects():
+            name, password = openstack.service_login(self._secrets, project)
+            role = policies.HYPERVISOR_ROLE if project == openstack.HYPERVISOR_ACCOUNT else "admin"
+            users.append(User(name, password, "service", (role, "service")))
+        return users
 
     def _projects(self) -> list[str]:
         names = {service.project for service in self._site.services.values()} - {"", "keystone"}
@@ -127,7 +127,9 @@ class Keystone:
         return [node for node in self._site.topology.nodes if node.name in hosts and node.name in self._cluster.nodes]
 
     def _instances(self) -> Iterator[tuple[Node, Location]]:
-        """Yield each node with its own Keystone, which has the other protocol until TLS has been switched.
+        """Yield each node with the location of its own Keystone.
+
+        That Keystone still has its old protocol, HTTP or HTTPS, until TLS has been switched.
 
         The password stays on that node, so trying plain HTTP does not reveal it.
         """

@@ -25,7 +25,7 @@ _CELL_DATABASES = {"cell0": "nova_cell0", "cell1": "{path}"}
 
 
 def _for_each(migrate: Callable[[str], None], names: Collection[str]) -> None:
-    """Migrate three projects at a time. Each spends half of its time on the disks, but more would starve the node."""
+    """Migrate three projects at a time. Each migration waits half of the time, but more would overload the node."""
     slots = threading.Semaphore(3)
 
     def in_turn(name: str) -> None:
@@ -36,9 +36,10 @@ def _for_each(migrate: Callable[[str], None], names: Collection[str]) -> None:
 
 
 def _with_fragments(words: list[str], config: str) -> list[str]:
-    """Return a topology's command, with the directory of the rendered options after the file *config* if it names that.
+    """Return a command from the topology, with the directory of the rendered options added after the file *config*.
 
-    Otherwise the file would override them. Other commands find both by themselves, and some accept no such options.
+    Without the directory, the file would override the rendered options. A command that does not name *config* is
+    unchanged: it finds the file and the directory by itself, and may not accept such options.
     """
     for index, word in enumerate(words):
         if word == f"--config-file={config}" or words[index - 1 : index + 1] == ["--config-file", config]:
@@ -58,12 +59,13 @@ class Schemas:
     def create(self, names: Collection[str]) -> None:
         """Create the schemas of the projects *names*. Their databases and accounts must exist. Raises Failed."""
         if self._site.database and self._site.database.name == "ndb-sql":
-            # A node restart can outlast its start, and NDB refuses DDL statements until it has finished.
+            # A data node can still be restarting after Pacemaker's start has ended. NDB refuses DDL statements until it
+            # has finished.
             data_nodes = objects.primitive_of(self._pacemaker.cib(), "ndb-data")
             self._pacemaker.wait_ready("the data nodes to be ready", lambda row: row.resource == data_nodes)
             self._create_in_ndb(names)
             return
-        # A state transfer can outlast its start, and a change of a schema would break it.
+        # A state transfer can continue after Pacemaker's start has ended, and a schema change would break the transfer.
         galera = objects.primitive_of(self._pacemaker.cib(), "galera")
         self._pacemaker.wait_ready("the database to be ready", lambda row: row.resource == galera)
         for node in dict.fromkeys(map(self._node, names)):
@@ -87,7 +89,7 @@ class Schemas:
         node = next((name for name in online if name in self._service("nova").hosts), self._node("nova"))
         manage = self._configured("nova", "nova-manage")
         listed = self._manage("nova", node, [f"{manage} cell_v2 list_cells"], {})
-        # Without that option, cell0 would get the configured URL, which Nova refuses as a duplicate of cell1's.
+        # Without --transport-url, cell0 would get the configured URL, which Nova refuses as a duplicate of cell1's.
         commands = [
             f"{manage} cell_v2 update_cell --cell_uuid {uuid} {self._cell_options(name)}"
             + (" --transport-url none:///" if name == "cell0" else "")
@@ -96,7 +98,10 @@ class Schemas:
         self._manage("nova", node, commands, {})
 
     def _service(self, project: str) -> Deployed:
-        """Prefer the service that declares the migrations, because its packages have their programs."""
+        """Return the service of *project* on whose first node the project's commands run.
+
+        Prefer the service that declares the migrations, because its packages have the migration programs.
+        """
         services = [service for service in self._site.services.values() if service.project == project]
         return max(services, key=lambda service: (bool(service.agent.migrations), bool(service.databases)))
 
@@ -104,7 +109,10 @@ class Schemas:
         return projects.first_node(self._site, self._service(project)).name
 
     def _wait_for_proxy(self, node: str) -> None:
-        """HAProxy forwards connections only once its health check has logged in. Until then, it closes them."""
+        """Wait until the HAProxy on *node* forwards database connections.
+
+        HAProxy closes every connection until its health check has logged in.
+        """
         if self._site.database and node in self._site.proxy_hosts:
             address = (LOOPBACK, self._site.proxied[self._site.database.name])
             argv = ["python3", "-c", f"import socket; exit(not socket.create_connection({address}, 3).recv(1))"]

@@ -75,7 +75,10 @@ class VirtualHost:
         return sorted(self._exchanges.intersection(text(row, "name") for row in rows if row.get("durable") is True))
 
     def delete_idle_classic_queues(self) -> list[str]:
-        """Delete the durable classic queues unless one has a message or a consumer. Return the names in the way."""
+        """Delete the durable classic queues unless one has a message or a consumer.
+
+        Return the names of the queues that prevent the deletion.
+        """
         classic = [queue for queue in self.durable_queues() if queue.is_classic]
         in_use = [queue.name for queue in classic if queue.has_messages or queue.has_consumers]
         if in_use:

@@ -22,14 +22,18 @@ from quorate.cib.formats.files import write_atomically
 from quorate.cib.scheduler.runner import parse
 from quorate.cib.topology.cluster_tls import tls_of_cluster
 from quorate.cib.topology.model import TlsMode
+from quorate.cib.topology.tls import CA_FILE
 from quorate.lib.errors import Problem
 
 CLOUDS = "clouds.yaml"
 RECORD = "revision.json"
 DEPLOYED_CIB = "deployed-cib.xml"
-"""Tells the next run which objects of the live CIB came from the topology. It can contain a fence password."""
+"""The file that tells the next run which objects of the live CIB came from the topology.
+
+The file can contain a fence password.
+"""
 REPLACED = "replaced-secrets"
-"""Has a directory for each revision that has replaced or removed a secret, with the earlier values."""
+"""The directory with the earlier values of replaced or removed secrets, in one subdirectory for each revision."""
 
 # The record must stay with the secrets: if Git updated only the record, outdated secrets would count as current.
 # The patterns with a dot are the temporary files that an interruption can leave behind.
@@ -44,9 +48,9 @@ class SiteState:
     """What the site directory at *path* knows about its cluster.
 
     Attributes:
-        corosync_key: The SHA-256 of its key for Corosync, or "".
-        addresses: Those of the nodes for which it has last been used.
-        is_deployed: Whether a CIB has been loaded from it.
+        corosync_key: The SHA-256 of the site's key for Corosync, or "".
+        addresses: The addresses of the nodes for which the directory was last used.
+        is_deployed: Whether a CIB has been loaded from the directory.
     """
 
     path: Path
@@ -117,14 +121,21 @@ class SiteDirectory:
             return TlsMode.SERVICES
         if tls.CA_SECRET not in secrets:
             return TlsMode.SST
-        # The secrets keep their CA after TLS has been switched off. A deployment reports an unreadable CIB itself.
+        # Prefer the TLS mode of the deployed CIB, because the secrets keep their CA after TLS has been switched off. If
+        # that CIB is unreadable, the deployment reports the error later.
         with suppress(Problem):
             if (deployed := self.deployed_cib()) is not None:
                 return tls_of_cluster(deployed)
-        return TlsMode.SERVICES
+        with self._access():
+            is_rendered = any(self.path.glob(f"nodes/*/files{corosync.CONFIGURATION}"))
+            has_ca = any(self.path.glob(f"nodes/*/files{CA_FILE}"))
+        return TlsMode.SST if is_rendered and not has_ca else TlsMode.SERVICES
 
     def save_secrets(self, values: Mapping[str, bytes]) -> None:
-        """Make *values* the content of ``secrets``. What they replace is kept, except for Fernet keys, which expire."""
+        """Make *values* the content of ``secrets``.
+
+        The replaced values are kept, except for Fernet keys, which expire.
+        """
         replaced = {
             name: value
             for name, value in self.secrets().items()
@@ -139,13 +150,19 @@ class SiteDirectory:
             output.replace_secrets(self.path, values)
 
     def fernet_key_ages(self) -> dict[str, float]:
-        """Return the seconds since the last node has got each Fernet key as its primary, by the name of the secret."""
+        """Return each Fernet key's age in seconds, by the name of the secret.
+
+        The age counts from the time at which the last node got the key as its primary.
+        """
         with self._access():
             paths = self.secrets_path.glob(f"{FERNET_KEYS}/*")
             return {f"{FERNET_KEYS}/{path.name}": time.time() - path.stat().st_mtime for path in paths}
 
     def touch_primary_fernet_key(self) -> None:
-        """Record that a node gets the primary key only now, and has so far issued tokens with the one before it."""
+        """Reset the age of the primary Fernet key, because a node gets that key only now.
+
+        Until now, that node has issued tokens with the previous key.
+        """
         with self._access():
             if paths := list(self.secrets_path.glob(f"{FERNET_KEYS}/*")):
                 os.utime(max(paths, key=lambda path: int(path.name)))
@@ -166,7 +183,10 @@ class SiteDirectory:
         write_atomically(self.path / name, text, private=True)
 
     def _create(self) -> None:
-        """Keep Git away before any secret is written. The operator may have files and patterns of their own here."""
+        """Create the site directory, and make its ``.gitignore`` exclude the secrets before any is written.
+
+        The operator's own patterns in that file are kept.
+        """
         self.path.mkdir(mode=0o700, parents=True, exist_ok=True)
         path = self.path / ".gitignore"
         lines = path.read_text(encoding="utf-8", errors="surrogateescape").splitlines() if path.exists() else []

@@ -83,7 +83,8 @@ def require_same_cluster(site: SiteState, topology: Topology, machines: Mapping[
     """Refuse to use one site directory, and so one set of secrets, for a second cluster."""
     ours = [facts for facts in machines.values() if has_key(facts, site)]
     if any(facts.record for facts in ours):
-        # These may have got new addresses. Their records decide.
+        # The machines with this site's key may only have got new addresses. Their deployment records are checked
+        # instead.
         return
     if is_for_other_nodes(site, topology) or (site.is_deployed and not ours):
         raise Problem(
@@ -94,7 +95,10 @@ def require_same_cluster(site: SiteState, topology: Topology, machines: Mapping[
 
 
 def require_current(site: SiteState, machines: Mapping[str, Facts]) -> None:
-    """Refuse a site directory that has missed a change. A node may have missed one, if a run was interrupted."""
+    """Refuse a site directory that has missed a change.
+
+    A node may be behind the directory, if a run was interrupted.
+    """
     for node, facts in machines.items():
         if not (facts.record and has_key(facts, site)):
             continue
@@ -147,7 +151,7 @@ def require_upgradable(members: Mapping[str, Facts]) -> None:
 def require_no_downgrade(site: SiteState, members: Mapping[str, Facts], version: str, digest: str) -> None:
     """Refuse if this workstation's agents, with *version* and *digest*, are older than those of one of the *members*.
 
-    Checkouts between two releases have the same version. The site knows the order of those that it has deployed.
+    Checkouts between two releases have the same version, so they are ordered by the site's list of deployed digests.
     """
     history = site.record.agents if site.record else ()
     successors = history[history.index(digest) + 1 :] if digest in history else ()

@@ -4,7 +4,8 @@ A repository maps indexes to keys. Index 0 is the staged key, and the highest is
 encrypts. See https://docs.openstack.org/keystone/latest/admin/fernet-token-faq.html.
 
 Invariants:
-    What a majority of the nodes has is in use. Only one rotation of exactly those keys may follow it.
+    The keys that a majority of the nodes has are the keys in use. They may be followed only by one rotation of exactly
+    those keys.
     A single node can add the keys of such a rotation. It can never remove or replace a key that is in use.
     If two versions cannot both be kept, nothing is chosen.
 """
@@ -34,13 +35,14 @@ def with_repository(secrets: Mapping[str, bytes], name: str, keys: Repository) -
 def choose(name: str, own: Repository, nodes: Mapping[str, Repository]) -> dict[str, bytes]:
     """Return the version of the repository *name* that the site and all nodes must get.
 
-    *own* is the site's, and *nodes* has that of each member that runs Keystone. Any of them may be empty.
+    *own* is the site directory's repository, and *nodes* has the repository of each member that runs Keystone. Any of
+    them may be empty.
     Raises Problem if one of them has keys that neither precede nor follow those in use.
     """
     in_use = _in_use(own, nodes)
     chosen = dict(in_use)
     if _is_same_rotation(own, in_use) or _follows(own, in_use):
-        # Only the site knows when an old key has expired.
+        # Only the site directory knows when an old Fernet key has expired, so a key that it has removed stays removed.
         chosen = dict(own) if name == FERNET_KEYS else {**in_use, **own}
     elif not _precedes(own, in_use):
         raise Problem(
@@ -60,7 +62,10 @@ def choose(name: str, own: Repository, nodes: Mapping[str, Repository]) -> dict[
 
 
 def _in_use(own: Repository, nodes: Mapping[str, Repository]) -> Repository:
-    """Without a majority the site decides, because its rotation may have reached half of the nodes."""
+    """Return the repository that a majority of the *nodes* has.
+
+    Without a majority, prefer the site's *own* repository, because its rotation may have reached half of the nodes.
+    """
     versions = [keys for keys in nodes.values() if keys]
     for keys in versions:
         if 2 * versions.count(keys) > len(nodes):
@@ -88,5 +93,5 @@ def _follows(new: Repository, old: Repository) -> bool:
 
 
 def _precedes(old: Repository, new: Repository) -> bool:
-    """Return whether *new* can replace *old*. Nothing has been encrypted with a staged key, so that may differ."""
+    """Return whether *new* can replace *old*. The staged keys may differ, because nothing is encrypted with them."""
     return _primary(old) <= _primary(new) and _agree(old, new)

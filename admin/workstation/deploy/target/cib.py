@@ -23,7 +23,7 @@ class TargetCib:
         wanted: The topology's CIB.
         deployed: The topology's CIB of the last run, if any.
         old_parameters: For each node, the primitives that keep their parameters until they restart there.
-        both_front_ends: While the front end moves, what is wanted until the old one is removed.
+        both_front_ends: While the front end moves, the wanted CIB until the old front end is removed.
     """
 
     def __init__(self, session: Session) -> None:
@@ -40,7 +40,7 @@ class TargetCib:
         return service in self._session.site.services and bool(objects.primitive_of(self.wanted, service))
 
     def missing_services(self, live: etree._Element | None) -> tuple[str, ...]:
-        """Return the names of the topology's services that the CIB *live* lacks, which is all without one."""
+        """Return the names of the topology's services that the CIB *live* lacks, or all names if *live* is None."""
         wanted = filter(self.has_service, self._session.site.services)
         return tuple(name for name in wanted if live is None or not objects.primitive_of(live, name))
 
@@ -84,8 +84,9 @@ class TargetCib:
     def load(self, postponed: Collection[str]) -> None:
         """Load the :meth:`current_stage` without the top-level resources in *postponed*. Raises Failed."""
         self._pacemaker.load(partial(self.current_stage, postponed=postponed))
-        # If this run fails, the next one must still remove what the operator takes out of the topology.
-        # It must also take back what this stage has left, such as a role that waits for a new node.
+        # Record the CIB in the site directory now. If this run fails, the next run must still remove what the operator
+        # takes out of the topology. The next run must also take back what this stage has left, such as a role that
+        # waits for a new node.
         if self.both_front_ends is None:
             self._write(self.wanted if self.deployed is None else objects.with_settings(self.wanted, self.deployed))
 

@@ -22,7 +22,7 @@ from quorate.lib.errors import Failed
 BACKUP_NOTE = "This also undoes edits by hand. The old files are kept in /var/backups."
 
 _RELOAD_LOGIND = "! systemctl --quiet is-active systemd-logind || systemctl reload-or-restart systemd-logind"
-"""Debian 12 can only restart it, which keeps the sessions."""
+"""The command that makes systemd-logind read its settings. Debian 12 can only restart it, which keeps the sessions."""
 
 
 def run_installer(session: Session, node: str, files: Sequence[ConfigFile], options: Sequence[str]) -> None:
@@ -98,10 +98,11 @@ class NodeFiles:
         if node.is_running:
             markers.add(cluster, [node.name], [markers.RESTART + name for name in node.restarts])
         self._run(node, [option])
-        # An interrupted run may have installed the file without this.
+        # Also reload systemd-logind after an interrupted run, which may have installed the power key's file without the
+        # reload.
         if power_key.PATH in node.files or markers.RUN in node.pending:
             cluster.exec(node.name, ["sh", "-c", _RELOAD_LOGIND])
-        # An interrupted run may have installed the files, which then show no difference.
+        # Also act on the marker: an interrupted run may have installed RabbitMQ's files, which then show no difference.
         was_interrupted = markers.RESTART + "rabbitmq" in node.pending
         if not node.is_running or was_interrupted or any(path.startswith("/etc/systemd/") for path in node.files):
             machines.systemctl(cluster, node.name, "daemon-reload")
@@ -112,10 +113,12 @@ class NodeFiles:
     def _run(self, node: NodeDiff, options: list[str]) -> None:
         if node.replaces_keys or node.is_new:
             options.append("--replace-keys")
-        # A machine that has not been serving may have old passwords. On any other, they show that the site is outdated.
+        # Replace passwords only during a rotation, or on a joining machine, which may have old passwords. On any other
+        # machine, different passwords show that the site directory is outdated.
         if markers.PASSWORDS in node.pending or self._is_joining(node):
             options.append("--replace-passwords")
-        # An unchanged file can have the check for a changed one, and a new package can have changed any file.
+        # Pass the unchanged files too: an unchanged file can carry the precondition for a changed file, and a newly
+        # installed package can have changed any file.
         files = self.of(node.name) if node.is_complete else self.changing(node)
         if files:
             run_installer(self._session, node.name, files, options)

@@ -97,7 +97,7 @@ def test_no_service_commits_durably_with_rare_checkpoints(
 def test_a_new_default_reaches_the_nodes_that_lack_it(workstation: Workstation) -> None:
     peers = {f"n{number}": f"192.0.2.{number}" for number in (1, 2, 3)}
     for node in ORDER:
-        settings = config.Settings() if node == "n3" else config.Settings(gcp_interval=50)
+        settings = config.NdbSettings() if node == "n3" else config.NdbSettings(gcp_interval=50)
         content = config.render(peers, settings).encode()
         workstation.machines[node].files[f"{config.MANAGEMENT_DIR}/config.ini"] = (content, "mysql mysql 640")
     deploy(workstation, topology("log: /var/log/a"))

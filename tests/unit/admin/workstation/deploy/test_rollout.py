@@ -11,6 +11,7 @@ from quorate.admin.workstation.deploy.cluster.pacemaker import Pacemaker, failed
 from quorate.admin.workstation.deploy.cluster.rollout import Rollout
 from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.admin.workstation.progress import Progress
+from quorate.agents.common.bans import BANNED
 from quorate.cib.topology.reader import parse_topology
 from quorate.lib.cluster import crm_mon
 from quorate.lib.errors import Failed
@@ -85,12 +86,10 @@ def test_a_member_that_was_stopped_twice_as_sick_is_not_released(workstation: Wo
     machines = workstation.machines
     machines["n1"].failed.add("keystone")
     machines["n3"].failed.add("galera")
-    machines[
-        "n3"
-    ].exit_reason = "Stopped as sick (cpu), and banned for another 50 s. To end that: quorate-recover galera --cleanup"
+    machines["n3"].exit_reason = f"{BANNED} for another 50 s"
     machines.schedule()
     output = workstation.run("deploy --yes", described(cluster="{options: {batch-limit: 77}}"), code=1)
-    assert "Stopped as sick" in output
+    assert BANNED in output
     assert "keystone" in machines["n1"].processes
     assert "galera" not in machines["n3"].processes
 
@@ -99,9 +98,7 @@ def test_a_sick_member_is_released_if_its_cluster_is_down(workstation: Workstati
     machines = workstation.machines
     for node in ("n1", "n2", "n3"):
         machines[node].failed.add("galera")
-    machines[
-        "n3"
-    ].exit_reason = "Stopped as sick (cpu), and banned for another 50 s. To end that: quorate-recover galera --cleanup"
+    machines["n3"].exit_reason = f"{BANNED} for another 50 s"
     machines.schedule()
     workstation.run("deploy --yes", described(cluster="{options: {batch-limit: 77}}"))
     assert machines.serving("galera") == ["n1", "n2", "n3"]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 import socket
+import ssl
 import subprocess
 import threading
 import time
@@ -32,8 +33,10 @@ services: {keystone: {}}
 frontend: {kind: virtual-ip, addresses: {public: 192.0.2.10/24}, ports: {keystone: 5000}}
 """
 NETWORK = "127.57.3."
+LOOPBACK = f"{NETWORK}9"
 PORT = 5000
 REQUESTS = 120
+BUSY_SECONDS = 1.5
 
 
 class NameOfNode(BaseHTTPRequestHandler):
@@ -50,10 +53,28 @@ def start_api(node: str, stack: ExitStack, handler: type[BaseHTTPRequestHandler]
     stack.callback(server.shutdown)
 
 
+def start_busy_api_with_tls(node: str, directory: Path, stack: ExitStack) -> None:
+    """As in uWSGI, the kernel accepts a connection at once, but the TLS handshake waits for a worker."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(directory / "api.crt", directory / "api.crt.key")
+
+    class Busy(NameOfNode):
+        def setup(self) -> None:
+            time.sleep(BUSY_SECONDS)
+            self.request = context.wrap_socket(self.request, server_side=True)
+            super().setup()
+
+        def finish(self) -> None:
+            super().finish()
+            self.request.close()
+
+    start_api(node, stack, Busy)
+
+
 def start_proxy(directory: Path, stack: ExitStack, topology: str = TOPOLOGY) -> None:
     files = render(parse_topology(topology), Secrets({})).files["n1"]
     text = next(file.content.decode() for file in files if file.path == "/etc/haproxy/haproxy.cfg")
-    text = text.replace("192.0.2.", NETWORK).replace("127.0.0.1", f"{NETWORK}9").replace("/run/haproxy", str(directory))
+    text = text.replace("192.0.2.", NETWORK).replace("127.0.0.1", LOOPBACK).replace("/run/haproxy", str(directory))
     (directory / "haproxy.cfg").write_text(text)
     proxy = stack.enter_context(subprocess.Popen(["haproxy", "-db", "-f", directory / "haproxy.cfg"]))
     stack.callback(proxy.kill)
@@ -72,8 +93,8 @@ def wait_for_state(directory: Path, node: str, state: str) -> None:
     pytest.fail(f"HAProxy has not marked {node} as {state}")
 
 
-def answering_node() -> str:
-    with closing(HTTPConnection(f"{NETWORK}10", PORT, timeout=10)) as connection:
+def answering_node(address: str = f"{NETWORK}10") -> str:
+    with closing(HTTPConnection(address, PORT, timeout=10)) as connection:
         connection.request("GET", "/v3")
         return connection.getresponse().read().decode()
 
@@ -96,6 +117,24 @@ def test_a_returning_api_gets_few_requests_unless_it_is_the_only_one(tmp_path_fa
 
         peers.close()
         assert {answering_node() for _ in range(REQUESTS)} == {"n3"}
+
+
+@pytest.mark.skipif(not shutil.which("haproxy"), reason="haproxy is not installed")
+@pytest.mark.root
+@pytest.mark.parametrize("sentinel", ["", ", sentinel: {}"], ids=["without-sentinels", "with-sentinels"])
+def test_a_request_waits_for_a_busy_api_with_tls(tmp_path_factory: pytest.TempPathFactory, sentinel: str) -> None:
+    directory = tmp_path_factory.mktemp("api")
+    request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -keyout api.crt.key -out api.crt"
+    names = ("-subj", "/CN=api", "-addext", "subjectAltName=DNS:n1,DNS:n2,DNS:n3")
+    subprocess.run([*request.split(), *names], cwd=directory, check=True, capture_output=True)
+    services = f"keystone: {{parameters: {{ca_file: {directory}/api.crt}}}}{sentinel}"
+    topology = TOPOLOGY.replace("keystone: {}", services).replace("ports:", f"certificate: {directory}/api.crt, ports:")
+    with ExitStack() as stack:
+        for node in ("n1", "n2", "n3"):
+            start_busy_api_with_tls(node, directory, stack)
+        start_proxy(directory, stack, topology)
+        wait_for_state(directory, "unchecked:n1", "no check")
+        assert answering_node(LOOPBACK) in ("n1", "n2", "n3")
 
 
 @pytest.mark.skipif(not shutil.which("haproxy"), reason="haproxy is not installed")

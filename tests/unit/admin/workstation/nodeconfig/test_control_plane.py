@@ -43,6 +43,13 @@ def test_glance_requires_a_token() -> None:
     assert "[paste_deploy]\nflavor = keystone\n" in FILES["a"]["/etc/glance/glance-api.conf.d/60-quorate.conf"]
 
 
+def test_glances_tls_filter_leads_to_the_pipeline_with_keystone() -> None:
+    options = sections_of(FILES["a"]["/etc/glance/glance-api.conf.d/60-quorate.conf"])
+    pipeline = sections_of(FILES["a"][options["paste_deploy"]["config_file"]])["filter-app:glance-api-keystone"]
+    assert pipeline["next"] == "config:/etc/glance/glance-api-paste.ini#glance-api-keystone"
+    assert {pipeline["certificate"], pipeline["key"]} <= FILES["a"].keys()
+
+
 def test_all_nodes_use_one_cache() -> None:
     for path in (NOVA_CONF, "/etc/keystone/keystone.conf.d/60-quorate.conf"):
         assert "= 192.0.2.1:11211,192.0.2.2:11211\n" in FILES["a"][path]
@@ -157,7 +164,10 @@ def test_a_network_does_not_depend_on_one_dhcp_agent() -> None:
 
 
 def test_a_proxy_prefers_its_own_instance_of_a_service_without_tls() -> None:
-    proxy = FILES["b"]["/etc/haproxy/haproxy.cfg"]
+    own_server = NOVA.replace("glance-api: {}", "glance-api: {parameters: {unit: apache2}}").replace("9292", "19292")
+    topology = parse_topology(NODES + own_server)
+    files = render(topology, Secrets({})).files["b"]
+    (proxy,) = (file.content.decode() for file in files if file.path == "/etc/haproxy/haproxy.cfg")
     assert "use-server b if { srv_uweight(glance-api/b) gt 0 }" in proxy
     assert "srv_uweight(keystone/" not in proxy
 

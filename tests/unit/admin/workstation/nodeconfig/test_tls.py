@@ -194,7 +194,8 @@ def test_the_default_changes_both_ends_of_each_connection() -> None:
 
 
 def test_what_stays_unprotected_causes_a_warning() -> None:
-    assert any("glance-api: its server" in each for each in rendered(tls="all", services="{glance-api: {}}").warnings)
+    own_server = "{glance-api: {parameters: {unit: apache2}}}"
+    assert any("glance-api: its server" in each for each in rendered(tls="all", services=own_server).warnings)
     ndb = "{ndb-mgmd: {}, ndb-data: {}, ndb-sql: {}}"
     results = [rendered(tls=mode, services=ndb, config="{ndb-commits: replicated}") for mode in ("sst", "")]
     assert ["NDB" in str(result.warnings) for result in results] == [True, False]
