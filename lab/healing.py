@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
 from quorate.lib.errors import Failed, Unavailable
+from quorate.lib.system.deadline import Deadline
 
 _RETRY_INTERVAL = 0.5
 HEALING_TIMEOUT = 20.0
@@ -15,15 +16,13 @@ HEALING_TIMEOUT = 20.0
 
 def retry(step: Callable[[], object], timeout: float = HEALING_TIMEOUT) -> None:
     """Call *step* until it raises neither Failed nor Unavailable. Re-raises after *timeout* seconds."""
-    deadline = time.monotonic() + timeout
-    while True:
+    for _ in Deadline(time, timeout).polls(_RETRY_INTERVAL):
         try:
             step()
             return
-        except (Failed, Unavailable):
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(_RETRY_INTERVAL)
+        except (Failed, Unavailable) as error:
+            last_error = error
+    raise last_error
 
 
 @contextmanager

@@ -80,7 +80,10 @@ def interrupts() -> Iterator[Interrupts]:
 
 
 def is_interrupted() -> bool:
-    """Return whether :func:`interrupts` has received a signal. A long injection asks this between its steps."""
+    """Return whether :func:`interrupts` has received a signal.
+
+    A long injection calls this function between its steps.
+    """
     handler = getattr(signal.getsignal(signal.SIGINT), "__self__", None)
     return isinstance(handler, Interrupts) and bool(handler.received)
 

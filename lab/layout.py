@@ -105,7 +105,7 @@ def make_layout(name: str, nodes: Sequence[Node]) -> Layout:
 def layout_of(name: str, topology: Topology) -> Layout:
     """Like :func:`make_layout`, with the other servers and the further networks that *topology* needs.
 
-    The lab runs the DNS server of the aliases itself, so it must have an address in the nodes' subnet.
+    The lab runs the DNS server of the aliases itself, so the DNS server must have an address in the nodes' subnet.
     """
     layout = make_layout(name, topology.nodes)
     subnet = ipaddress.IPv4Network(layout.subnet)
@@ -137,7 +137,7 @@ def topology_text(
     """Return the text of the topology file with the additions of *profile*, moved to *subnet* (a /24) if given.
 
     The replacement is textual, so that addresses in parameters are moved too. The further networks move by the same
-    distance, so that those of two labs do not collide either.
+    distance, so that the networks of two labs do not collide either.
     """
     topology = reader.read_topology(path)
     nodes = topology.nodes

@@ -24,10 +24,10 @@ class Network:
     """A further network of the nodes.
 
     Attributes:
-        interface: Its name on every node.
+        interface: The name of the network's interface on every node.
         subnet: In CIDR notation.
-        bridge: The host's address in it.
-        addresses: Each node's own address in it, by the node's name.
+        bridge: The host's address in this network.
+        addresses: Each node's own address in this network, by the node's name.
     """
 
     interface: str
@@ -41,7 +41,7 @@ class Network:
 
 
 class _FloatingAddress(NamedTuple):
-    """*interface* is empty if the topology leaves it to IPaddr2."""
+    """A floating address. *interface* is empty if the topology lets IPaddr2 choose the interface."""
 
     name: str
     address: IPv4Interface
@@ -51,7 +51,7 @@ class _FloatingAddress(NamedTuple):
 def further_networks(topology: Topology, service_subnet: str) -> tuple[Network, ...]:
     """Return a network for the nodes' ``ring1-address``, and for each floating address outside *service_subnet*.
 
-    One for which the topology names no ``interface`` gets the first free name of eth1, eth2 and so on.
+    A network for which the topology names no ``interface`` gets the first free name of eth1, eth2 and so on.
     Raises Problem if the addresses and interfaces do not fit such networks.
     """
     service = IPv4Network(service_subnet)
@@ -76,7 +76,7 @@ def further_networks(topology: Topology, service_subnet: str) -> tuple[Network, 
 def client_addresses(topology: Topology) -> dict[str, str]:
     """Return, by name, the floating addresses that users of the APIs connect to.
 
-    That is the one called ``public``, or else those that are not on the service network, or else all.
+    Prefer the address called ``public``, then the addresses outside the service network, and then all addresses.
     """
     addresses = dict(topology.frontend.addresses)
     if _PUBLIC in addresses:
@@ -108,7 +108,7 @@ def _floating_addresses(topology: Topology) -> Iterator[_FloatingAddress]:
 
 
 def _place(item: _FloatingAddress, interfaces: dict[IPv4Network, str]) -> None:
-    """Add the subnet of *item* to *interfaces*, which maps each subnet to its interface, if that is known yet."""
+    """Add the subnet of *item* to *interfaces*, which maps each subnet to its interface once the interface is known."""
     place = f"frontend.addresses.{item.name}"
     subnet = next((known for known in interfaces if item.address.ip in known), item.address.network)
     for other, interface in interfaces.items():
@@ -129,7 +129,7 @@ def _network(
     ring1: Mapping[str, IPv4Address],
     floating: set[IPv4Address],
 ) -> Network:
-    """Give the host the first free address, and each node its ``ring1-address`` or else the next free one."""
+    """Give the host the first free address, and each node its ``ring1-address`` or else the next free address."""
     taken = floating | set(ring1.values())
     free = (host for host in subnet.hosts() if host not in taken)
     try:

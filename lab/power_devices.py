@@ -20,7 +20,7 @@ _KINDS = {"fence_ipmilan": BMC, "fence_apc": PDU}
 _DEFAULT_PORTS = {BMC: 623, PDU: 22}
 _REQUIRED_PARAMETERS = ("ip", "username", "password_script")
 _FIRST_HOST = 200
-"""The devices reach the fencing gateway from addresses that end in this number, or in a higher one."""
+"""The devices reach the fencing gateway from addresses that end in this number, or in a higher number."""
 
 
 @dataclass(frozen=True)
@@ -62,7 +62,10 @@ def bmc_name(node: str) -> str:
 
 
 def power_devices(topology: Topology, layout: Layout) -> tuple[PowerDevice, ...]:
-    """Return the devices to simulate. Raises Problem if one cannot be, or if its address is outside the lab."""
+    """Return the devices to simulate.
+
+    Raises Problem if a device cannot be simulated, or has an address outside the lab.
+    """
     simulated = [device for device in topology.fencing if device.agent in _KINDS]
     taken = {layout.bridge, *layout.hosts.values(), *dict(topology.frontend.addresses).values()}
     for network in layout.further_networks:
@@ -127,5 +130,5 @@ def _network_of(layout: Layout, address: str) -> str:
 
 
 def _password(fencing_secret: str) -> str:
-    """IPMI allows at most 20 characters."""
+    """Return a device's password. IPMI allows at most 20 characters."""
     return hashlib.sha256(fencing_secret.encode()).hexdigest()[:20]

@@ -16,7 +16,7 @@ from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.declare import PID_FILE
 
 PROFILES = ("default", "cloud", "full")
-"""The lab profiles. Each has the services of the ones before it."""
+"""The lab profiles. Each has the services of the earlier profiles."""
 
 
 @dataclass(frozen=True)
@@ -51,7 +51,10 @@ class Service:
 
     @property
     def owner(self) -> Owner | None:
-        """What marks the processes of a declared service. Many daemons rename themselves, or share one program."""
+        """The criteria that identify the processes of a declared service.
+
+        Many daemons rename themselves, or share one program.
+        """
         return Owner(pid_files=(PID_FILE.path(self.name),)) if self.declared else None
 
     @property
@@ -72,7 +75,7 @@ class Service:
     def connection_problem(self, address: str, timeout: float = 2.0, ca_file: str = "") -> str:
         """Return an empty string if the service at *address* responds to a client, or else describe the failure.
 
-        *ca_file* is that of a lab with TLS.
+        *ca_file* is the CA certificate file of a lab with TLS.
         """
         if not self.port:
             return ""
@@ -94,10 +97,10 @@ class Owner:
     """What shows that a process, with its descendants, belongs to a service. Any one of these is enough.
 
     Attributes:
-        units: It is in the control group of one of these systemd units.
-        resources: Its environment has one of these ids as ``OCF_RESOURCE_INSTANCE``.
-        pid_files: One of these files has its pid.
-        known: It is one of these (pid, start time in clock ticks).
+        units: The process is in the control group of one of these systemd units.
+        resources: The process's environment has one of these ids as ``OCF_RESOURCE_INSTANCE``.
+        pid_files: One of these files has the process's pid.
+        known: The process is one of these (pid, start time in clock ticks).
     """
 
     units: tuple[str, ...] = ()
@@ -168,12 +171,12 @@ def _declared(entry: model.Service) -> Service:
 _BACK_ENDS = (
     replace(_built_in("rabbitmq"), hello=_AMQP, data="/var/lib/rabbitmq", disk=1536 * _MIB),
     replace(_built_in("galera"), hello=b"", data="/var/lib/mysql", disk=3072 * _MIB),
-    # A lab has either Galera or these three.
+    # A lab has either Galera or these three NDB services.
     replace(_built_in("ndb-mgmd"), hello=b"get status\ntypes: NDB\n\n"),
     _built_in("ndb-data"),
     replace(_built_in("ndb-sql"), hello=b""),
 )
-"""Each has a protocol of its own, and the lab gives some of them a disk."""
+"""The services that each have a protocol of their own. The lab gives some of these services a disk."""
 _NOT_OPENSTACK = (model.SENTINEL, *(known.name for known in _BACK_ENDS))
 SERVICES = (*(_built_in(name) for name in registry.SERVICE_CLASSES if name not in _NOT_OPENSTACK), *_BACK_ENDS)
 """The built-in services."""

@@ -22,7 +22,11 @@ readonly LAB_PACKAGES=("${PACKAGES[@]}" debootstrap debian-archive-keyring ca-ce
 # The programs in those packages, for a host without apt.
 readonly PROGRAMS=(crm_simulate crm python3 ssh ip mariadb mariadb-install-db)
 readonly LAB_PROGRAMS=("${PROGRAMS[@]}" debootstrap dpkg-deb dh curl mkfs.ext4 nft)
-readonly UNWANTED_SERVICES=(haproxy memcached pcsd pcsd-ruby pacemaker corosync prometheus ssh)
+# The units that the tests' packages would enable, as PACKAGE:UNIT. Ubuntu starts sshd through its socket.
+readonly UNWANTED_UNITS=(haproxy:haproxy.service memcached:memcached.service pcs:pcsd.service pcs:pcsd-ruby.service
+    pacemaker:pacemaker.service corosync:corosync.service cluster-glue:logd.service prometheus:prometheus.service
+    openssh-server:ssh.service openssh-server:ssh.socket erlang-base:epmd.service erlang-base:epmd.socket
+    ipmitool:ipmievd.service logrotate:logrotate.timer nftables:nftables.service)
 readonly SOCKET=/var/run/docker.sock
 readonly PID_FILES=(/var/run/docker.pid /var/run/docker/containerd/containerd.pid)
 readonly LOCK=/run/quorate-setup.lock
@@ -77,25 +81,16 @@ acquire_lock() {
 
 # Pacemaker's tools can pull in its daemons, which would make this machine a cluster node at its next boot.
 # The tests run their own sshd, which must not make this machine accept logins.
-# Arguments: the services that did not exist before apt ran. All others belong to the administrator.
-disable_new_services() {
-    local service
+# Arguments: the entries of UNWANTED_UNITS that did not exist before apt ran. All others belong to the administrator.
+disable_new_units() {
+    local entry unit
     command -v systemctl >/dev/null || return 0
-    for service in "$@"; do
-        installed "$(package_of "$service")" || continue
-        log "packages: disabling $service.service, just installed as a dependency (undo: systemctl enable $service)"
-        systemctl disable --quiet "$service" || log "packages: could not disable $service.service; it may start at boot"
-        # Ubuntu starts sshd through its socket.
-        [ "$service" != ssh ] || systemctl disable --quiet ssh.socket || true
+    for entry in "$@"; do
+        installed "${entry%:*}" || continue
+        unit=${entry#*:}
+        log "packages: disabling $unit, just installed for the tests (undo: systemctl enable $unit)"
+        systemctl disable --quiet "$unit" || log "packages: could not disable $unit; it may start at boot"
     done
-}
-
-package_of() {
-    case $1 in
-    ssh) echo openssh-server ;;
-    pcsd*) echo pcs ;;
-    *) echo "$1" ;;
-    esac
 }
 
 require_programs() {
@@ -147,16 +142,16 @@ install_missing() {
         # shellcheck disable=SC2064  # expanded now on purpose: $policy is local
         trap "rm -f $policy" EXIT
     fi
-    local service absent=()
-    for service in "${UNWANTED_SERVICES[@]}"; do
-        installed "$(package_of "$service")" || systemctl cat "$service.service" >/dev/null 2>&1 || absent+=("$service")
+    local entry absent=()
+    for entry in "${UNWANTED_UNITS[@]}"; do
+        installed "${entry%:*}" || systemctl cat "${entry#*:}" >/dev/null 2>&1 || absent+=("$entry")
     done
     apt-get -q -y -o "DPkg::Lock::Timeout=$APT_LOCK_TIMEOUT" --no-remove --no-install-recommends install "${missing[@]}" \
         >>$APT_LOG 2>&1 </dev/null || {
         last_log_lines $APT_LOG
         die "apt-get could not install ${missing[*]}: see the lines above"
     }
-    disable_new_services "${absent[@]}"
+    disable_new_units "${absent[@]}"
     if [ -n "$created_policy" ]; then
         rm -f $policy
         trap - EXIT

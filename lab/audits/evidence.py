@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 TIMED_OUT = -1
 """The exit code recorded for a command that timed out."""
 _CONCURRENCY = 6
-"""Maximum number of concurrent queries. A lab has few CPUs, so more would only cause timeouts."""
+"""Maximum number of concurrent queries. A lab has few CPUs, so more queries would only cause timeouts."""
 
 
 @dataclass(frozen=True)
@@ -33,7 +33,7 @@ class Query:
 
 
 @dataclass(frozen=True)
-class Response:
+class QueryResponse:
     """The result of a query on *node*. If the command could not be run at all, only *error* is set."""
 
     node: str
@@ -51,7 +51,7 @@ class Response:
 
 
 @dataclass(frozen=True)
-class Evidence:
+class AuditEvidence:
     """The data from one round of queries.
 
     *services* are those with a clone in the CIB, and *power* has each node's ``BootState.status``. *responses* is keyed
@@ -62,11 +62,11 @@ class Evidence:
     nodes: tuple[str, ...]
     services: frozenset[str] = frozenset()
     power: Mapping[str, str] = field(default_factory=dict)
-    responses: Mapping[str, tuple[Response, ...]] = field(default_factory=dict)
-    earlier: Evidence | None = None
+    responses: Mapping[str, tuple[QueryResponse, ...]] = field(default_factory=dict)
+    earlier: AuditEvidence | None = None
     machine_problems: tuple[str, ...] | None = None
 
-    def responses_to(self, query: Query) -> tuple[Response, ...]:
+    def responses_to(self, query: Query) -> tuple[QueryResponse, ...]:
         """Return the responses of the nodes on which *query* could be run."""
         return tuple(response for response in self.responses.get(query.name, ()) if not response.error)
 
@@ -102,7 +102,7 @@ class Audit:
     """A named check and the queries it needs. If *service* is set, it applies only to clusters with that service."""
 
     name: str
-    evaluate: Callable[[Evidence], Assessment]
+    evaluate: Callable[[AuditEvidence], Assessment]
     queries: tuple[Query, ...] = ()
     service: str = ""
 
@@ -111,8 +111,8 @@ def gather(
     cluster: ClusterUnderTest,
     queries: Iterable[Query],
     services: frozenset[str] = frozenset(),
-    earlier: Evidence | None = None,
-) -> Evidence:
+    earlier: AuditEvidence | None = None,
+) -> AuditEvidence:
     """Run all *queries*. Node errors are recorded in the responses. Raises only as ``Power.state`` does."""
     power = {node: cluster.power.state(node).status for node in cluster.nodes}
     machine_problems = cluster.machines.problems() if cluster.machines else None
@@ -126,7 +126,7 @@ def gather(
             else:
                 pending[query] = [pool.submit(_run_on_node, cluster, power, query, node) for node in cluster.nodes]
         responses = {query.name: tuple(future.result() for future in futures) for query, futures in pending.items()}
-    return Evidence(
+    return AuditEvidence(
         nodes=cluster.nodes,
         services=services,
         power=power,
@@ -136,8 +136,8 @@ def gather(
     )
 
 
-def _run_on_first_node(cluster: ClusterUnderTest, power: Mapping[str, str], query: Query) -> Response:
-    response = Response("no node", error="there is no node")
+def _run_on_first_node(cluster: ClusterUnderTest, power: Mapping[str, str], query: Query) -> QueryResponse:
+    response = QueryResponse("no node", error="there is no node")
     for node in cluster.nodes:
         response = _run_on_node(cluster, power, query, node)
         if not response.error and response.rc == 0:
@@ -145,14 +145,14 @@ def _run_on_first_node(cluster: ClusterUnderTest, power: Mapping[str, str], quer
     return response
 
 
-def _run_on_node(cluster: ClusterUnderTest, power: Mapping[str, str], query: Query, node: str) -> Response:
+def _run_on_node(cluster: ClusterUnderTest, power: Mapping[str, str], query: Query, node: str) -> QueryResponse:
     if power[node] != RUNNING:
-        return Response(node, error=f"unreachable, the node is {power[node]}")
+        return QueryResponse(node, error=f"unreachable, the node is {power[node]}")
     try:
         result = cluster.exec(node, query.argv, timeout=query.timeout, check=False, stdin=query.stdin or None)
     except TimedOut as error:
         # The node is up, so a timeout counts as a failed command and not as unknown.
-        return Response(node, TIMED_OUT, err=str(error)[:300])
+        return QueryResponse(node, TIMED_OUT, err=str(error)[:300])
     except Failed as failure:
-        return Response(node, error=str(failure)[:300])
-    return Response(node, result.rc, result.out, result.err)
+        return QueryResponse(node, error=str(failure)[:300])
+    return QueryResponse(node, result.rc, result.out, result.err)

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from quorate.agents.common.sql_readiness import TABLE as READINESS_TABLE
-from quorate.lab.audits.evidence import Assessment, Audit, Evidence, Query
+from quorate.lab.audits.evidence import Assessment, Audit, AuditEvidence, Query
 from quorate.lab.cluster.database import CLIENT, GALERA_STATUS, parse_rows
 from quorate.lib.scripts import read_script
 
@@ -23,7 +23,7 @@ STATE = Query(
 
 
 @dataclass(frozen=True)
-class State:
+class GaleraSnapshot:
     """A node's wsrep *status*, its wsrep_last_committed *before* and *after* checksumming, and checksums by table."""
 
     status: Mapping[str, str]
@@ -32,7 +32,7 @@ class State:
     tables: Mapping[str, str]
 
 
-def parse(text: str) -> State:
+def parse(text: str) -> GaleraSnapshot:
     """Parse the output of :data:`STATE`. *after* is -1 if the query did not complete.
 
     The table of the readiness checks is left out, because every node writes to it each second.
@@ -40,10 +40,10 @@ def parse(text: str) -> State:
     rows = parse_rows(text)
     status = {name.lower(): value for name, value in rows.items() if name.startswith("WSREP_")}
     tables = {name: value for name, value in rows.items() if "." in name and name != READINESS_TABLE}
-    return State(status, int(rows.get("before", -1)), int(rows.get("after", -1)), tables)
+    return GaleraSnapshot(status, int(rows.get("before", -1)), int(rows.get("after", -1)), tables)
 
 
-def component(evidence: Evidence) -> Assessment:
+def component(evidence: AuditEvidence) -> Assessment:
     """Check that all nodes are Synced and in the same Primary Component."""
     problems: list[str] = []
     states = _states(evidence)
@@ -73,7 +73,7 @@ def status_problems(status: Mapping[str, str], nodes: int) -> list[str]:
     return [f"{name} is {status.get(name)}" for name, value in expected.items() if status.get(name) != value]
 
 
-def data(evidence: Evidence) -> Assessment:
+def data(evidence: AuditEvidence) -> Assessment:
     """Check that all nodes have committed the same transactions and have the same table checksums."""
     responses = evidence.responses_to(STATE)
     unknowns = list(evidence.errors_for(STATE))
@@ -94,8 +94,8 @@ def data(evidence: Evidence) -> Assessment:
         previous = diverging_tables(before)
         lasting = {name: message for name, message in different.items() if previous.get(name) == message}
         problems = [*lagging_nodes(states, before), *lasting.values()]
-        # The readiness checks always advance the seqno, so equal checksums must be enough. OpenStack's services write
-        # heartbeats all the time, so their tables may never be equal in the same round.
+        # The readiness checks always advance the seqno, so accept equal checksums at different seqnos. OpenStack's
+        # services write heartbeats all the time, so their tables may never be equal in the same round.
         if changing := sorted(different.keys() - lasting.keys() - _previously_identical_tables(evidence.earlier)):
             unknowns.append(f"cannot compare the tables that are being written to: {', '.join(changing)}")
     tables = max((len(state.tables) for state in states.values()), default=0)
@@ -103,7 +103,7 @@ def data(evidence: Evidence) -> Assessment:
     return Assessment(summary, tuple(problems), tuple(unknowns))
 
 
-def diverging_tables(states: Mapping[str, State]) -> dict[str, str]:
+def diverging_tables(states: Mapping[str, GaleraSnapshot]) -> dict[str, str]:
     """Describe the tables whose checksums differ between nodes, by table name."""
     names = sorted({name for state in states.values() for name in state.tables})
     diverging = {}
@@ -116,7 +116,7 @@ def diverging_tables(states: Mapping[str, State]) -> dict[str, str]:
     return diverging
 
 
-def lagging_nodes(states: Mapping[str, State], earlier: Mapping[str, State]) -> list[str]:
+def lagging_nodes(states: Mapping[str, GaleraSnapshot], earlier: Mapping[str, GaleraSnapshot]) -> list[str]:
     """Describe the nodes that have not reached the highest seqno of the *earlier* round."""
     reached = max((state.after for state in earlier.values()), default=-1)
     return [
@@ -126,8 +126,8 @@ def lagging_nodes(states: Mapping[str, State], earlier: Mapping[str, State]) -> 
     ]
 
 
-def _previously_identical_tables(evidence: Evidence | None) -> set[str]:
-    """Return the tables that had the same checksum on every node, in this round or in any before it."""
+def _previously_identical_tables(evidence: AuditEvidence | None) -> set[str]:
+    """Return the tables that had the same checksum on every node, in this round or in any earlier round."""
     if evidence is None:
         return set()
     identical = _previously_identical_tables(evidence.earlier)
@@ -137,7 +137,7 @@ def _previously_identical_tables(evidence: Evidence | None) -> set[str]:
     return identical
 
 
-def _states(evidence: Evidence) -> dict[str, State]:
+def _states(evidence: AuditEvidence) -> dict[str, GaleraSnapshot]:
     return {response.node: parse(response.out) for response in evidence.responses_to(STATE)}
 
 
@@ -146,4 +146,4 @@ AUDITS = (
     Audit("galera data", data, (STATE,), "galera"),
 )
 LIGHT = Audit("galera component", component, (replace(STATE, stdin=GALERA_STATUS),), "galera")
-"""The same check without the checksums, which would read every table."""
+"""The audit of the Primary Component without the checksums, which would read every table."""

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from quorate.agents.registry import CLASSES
-from quorate.lab.audits.evidence import Assessment, Audit, Evidence, Query
+from quorate.lab.audits.evidence import Assessment, Audit, AuditEvidence, Query
 from quorate.lab.cluster.power import RUNNING
 from quorate.lab.services import SERVICES, Service
 from quorate.lib.scripts import read_script
@@ -29,10 +29,10 @@ FIREWALL = Query("firewall", ("sh", "-c", "iptables-save && ip6tables-save"))
 
 
 @dataclass(frozen=True)
-class Process:
+class AuditedProcess:
     """A process from ``/proc``. *start* is in clock ticks since boot, and detects pid reuse.
 
-    *arguments* are those of the services that occur in its command line.
+    *arguments* holds each service's ``argument`` that occurs in the process's command line.
     """
 
     pid: int
@@ -47,7 +47,7 @@ class Process:
 
     @property
     def exited(self) -> bool:
-        """Whether the process has exited. A zombie that still has threads has not."""
+        """Whether the process has exited. A zombie that still has threads has not exited."""
         return self.state in "Xx" or (self.state == "Z" and self.threads <= 1)
 
     def __str__(self) -> str:
@@ -58,7 +58,7 @@ class Process:
 class HostState:
     """A node's processes, its pid file *records* as (pid, start time), and its *disks* as (size, free) in bytes."""
 
-    processes: tuple[Process, ...]
+    processes: tuple[AuditedProcess, ...]
     records: Mapping[str, tuple[int, int]]
     disks: Mapping[str, tuple[int, int]]
 
@@ -67,7 +67,7 @@ def parse(text: str) -> HostState:
     """Parse the output of :data:`MACHINE`."""
     data: dict[str, Any] = json.loads(text)
     return HostState(
-        tuple(Process(*line) for line in data["processes"]),
+        tuple(AuditedProcess(*line) for line in data["processes"]),
         {name: (pid, start) for name, (pid, start) in data["records"].items()},
         {path: (size, free) for path, (size, free) in data["disks"].items()},
     )
@@ -76,7 +76,7 @@ def parse(text: str) -> HostState:
 # -- power -----------------------------------------------------------------------------------------------------------
 
 
-def power(evidence: Evidence) -> Assessment:
+def power(evidence: AuditEvidence) -> Assessment:
     """Check that every node is running and, in a lab, that it has its address and the fencing gateway responds."""
     problems = [f"{node} is {status}" for node, status in evidence.power.items() if status != RUNNING]
     gateway = "" if evidence.machine_problems is None else " and the fencing gateway responds"
@@ -88,7 +88,7 @@ def power(evidence: Evidence) -> Assessment:
 # -- processes -------------------------------------------------------------------------------------------------------
 
 
-def strays(service: Service, processes: Sequence[Process], record: tuple[int, int] | None) -> list[str]:
+def strays(service: Service, processes: Sequence[AuditedProcess], record: tuple[int, int] | None) -> list[str]:
     """Describe the processes of *service* that do not belong to its managed instance.
 
     The instance consists of the recorded process, its descendants and its session. Without a valid *record*, as with
@@ -121,7 +121,7 @@ def strays(service: Service, processes: Sequence[Process], record: tuple[int, in
     return []
 
 
-def _ancestors(process: Process, by_pid: Mapping[int, Process]) -> Iterator[Process]:
+def _ancestors(process: AuditedProcess, by_pid: Mapping[int, AuditedProcess]) -> Iterator[AuditedProcess]:
     visited = {process.pid}
     ancestor = by_pid.get(process.parent)
     while ancestor is not None and ancestor.pid not in visited:
@@ -130,7 +130,7 @@ def _ancestors(process: Process, by_pid: Mapping[int, Process]) -> Iterator[Proc
         ancestor = by_pid.get(ancestor.parent)
 
 
-def _is_transient(process: Process, by_pid: Mapping[int, Process]) -> bool:
+def _is_transient(process: AuditedProcess, by_pid: Mapping[int, AuditedProcess]) -> bool:
     """Return whether *process* belongs to an agent action or a lab command, and will exit by itself.
 
     This matters for rabbitmqctl, which runs as ``beam.smp`` like the broker.
@@ -142,8 +142,8 @@ def _is_transient(process: Process, by_pid: Mapping[int, Process]) -> bool:
     return top.pid != 1 and top.parent == 0 and top.comm == "timeout"
 
 
-def _without_declared(host: HostState) -> list[Process]:
-    """Leave out the instances of declared services. One may have the account and the program of a built-in service."""
+def _without_declared(host: HostState) -> list[AuditedProcess]:
+    """Omit the processes of declared services, which may share an account and a program with a built-in service."""
     built_in = {record for name, record in host.records.items() if name in CLASSES}
     declared = set(host.records.values()) - built_in
     by_pid = {process.pid: process for process in host.processes}
@@ -154,7 +154,7 @@ def _without_declared(host: HostState) -> list[Process]:
     ]
 
 
-def orphans(evidence: Evidence) -> Assessment:
+def orphans(evidence: AuditEvidence) -> Assessment:
     """Check that no node has stray service processes or a second instance of a service."""
     problems = []
     for node, host in _host_states(evidence):
@@ -164,7 +164,7 @@ def orphans(evidence: Evidence) -> Assessment:
     return Assessment("no stray service processes", tuple(problems), _query_errors(evidence))
 
 
-def stopped(evidence: Evidence) -> Assessment:
+def stopped(evidence: AuditEvidence) -> Assessment:
     """Check that no process is stopped by SIGSTOP."""
     problems = [
         f"{node}: {process} is stopped by a signal"
@@ -178,7 +178,7 @@ def stopped(evidence: Evidence) -> Assessment:
 # -- packet filter and disks -----------------------------------------------------------------------------------------
 
 
-def firewall(evidence: Evidence) -> Assessment:
+def firewall(evidence: AuditEvidence) -> Assessment:
     """Check that no firewall rules remain."""
     problems = []
     for response in evidence.responses_to(FIREWALL):
@@ -211,7 +211,7 @@ def rules(saved: str) -> list[str]:
     return leftovers
 
 
-def disks(evidence: Evidence) -> Assessment:
+def disks(evidence: AuditEvidence) -> Assessment:
     """Check that no disk is full."""
     problems = [
         f"{node}: the disk of {path} is full: {free >> 20} of {size >> 20} MiB are free"
@@ -222,13 +222,13 @@ def disks(evidence: Evidence) -> Assessment:
     return Assessment("no disk is full", tuple(problems), _query_errors(evidence))
 
 
-def _host_states(evidence: Evidence) -> Iterator[tuple[str, HostState]]:
+def _host_states(evidence: AuditEvidence) -> Iterator[tuple[str, HostState]]:
     for response in evidence.responses_to(MACHINE):
         if response.rc == 0:
             yield response.node, parse(response.out)
 
 
-def _query_errors(evidence: Evidence) -> tuple[str, ...]:
+def _query_errors(evidence: AuditEvidence) -> tuple[str, ...]:
     failed = tuple(
         f"{response.node}: {response.error_summary}" for response in evidence.responses_to(MACHINE) if response.rc
     )

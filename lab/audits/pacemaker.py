@@ -9,7 +9,7 @@ from lxml import etree
 
 from quorate.admin.workstation.cluster_health import clones_of, health_problems, membership_problems
 from quorate.cib.formats.safe_xml import parse_xml
-from quorate.lab.audits.evidence import Assessment, Audit, Evidence, Query, Response
+from quorate.lab.audits.evidence import Assessment, Audit, AuditEvidence, Query, QueryResponse
 from quorate.lab.cluster.power import RUNNING
 from quorate.lib.cluster import crm_mon
 from quorate.lib.cluster.crm_mon import ACTIVE_ROLES, INFINITY, PROMOTED, ClusterStatus
@@ -39,13 +39,13 @@ def configuration(cib: str) -> etree._Element:
     return section
 
 
-def first_cib(evidence: Evidence) -> str:
+def first_cib(evidence: AuditEvidence) -> str:
     """Return the CIB of the first node that provided one, or an empty string."""
     return next((response.out for response in evidence.responses_to(CIB) if response.rc == 0), "")
 
 
-def _views(evidence: Evidence) -> tuple[dict[str, ClusterStatus], list[str], list[str]]:
-    """Return each node's status, followed by the problems and the unknowns."""
+def _views(evidence: AuditEvidence) -> tuple[dict[str, ClusterStatus], list[str], list[str]]:
+    """Return each node's status, the problems found, and the messages about nodes that could not be checked."""
     views: dict[str, ClusterStatus] = {}
     problems: list[str] = []
     for response in evidence.responses_to(CRM_MON):
@@ -66,7 +66,7 @@ def _preferred_node(views: dict[str, ClusterStatus]) -> str:
 # -- audits -----------------------------------------------------------------------------------------------------------
 
 
-def membership(evidence: Evidence) -> Assessment:
+def membership(evidence: AuditEvidence) -> Assessment:
     """Check that every node sees all nodes online, and that all agree on the DC."""
     views, problems, unknowns = _views(evidence)
     for node, view in views.items():
@@ -77,7 +77,7 @@ def membership(evidence: Evidence) -> Assessment:
     return Assessment(f"{len(views)} nodes online with quorum, DC {', '.join(dcs)}", tuple(problems), tuple(unknowns))
 
 
-def resources(evidence: Evidence) -> Assessment:
+def resources(evidence: AuditEvidence) -> Assessment:
     """Check that every resource is active exactly where it should be."""
     views, problems, unknowns = _views(evidence)
     cib = first_cib(evidence)
@@ -121,7 +121,7 @@ def misplaced(
     return list(dict.fromkeys(problems))
 
 
-def failures(evidence: Evidence) -> Assessment:
+def failures(evidence: AuditEvidence) -> Assessment:
     """Check that no failure blocks a resource and no fencing is pending. Recovered failures are only listed."""
     views, problems, unknowns = _views(evidence)
     best = _preferred_node(views)
@@ -146,7 +146,7 @@ def blocking_failures(status: ClusterStatus) -> list[str]:
     return problems + [f"fencing ({action}) of {node} is pending" for action, node in status.pending_fencing]
 
 
-def maintenance(evidence: Evidence) -> Assessment:
+def maintenance(evidence: AuditEvidence) -> Assessment:
     """Check that nothing is in maintenance mode, in standby, unmanaged or disabled."""
     views, problems, unknowns = _views(evidence)
     best = _preferred_node(views)
@@ -174,7 +174,7 @@ def unmanaged(status: ClusterStatus) -> list[str]:
     return list(dict.fromkeys(problems))
 
 
-def constraints(evidence: Evidence) -> Assessment:
+def constraints(evidence: AuditEvidence) -> Assessment:
     """Check that no move or ban constraint remains."""
     cib = first_cib(evidence)
     if not cib:
@@ -190,7 +190,7 @@ def cli_constraints(cib: str) -> list[str]:
     return [name for name in ids if name.startswith(CLI_CONSTRAINT_PREFIXES)]
 
 
-def cib_validity(evidence: Evidence) -> Assessment:
+def cib_validity(evidence: AuditEvidence) -> Assessment:
     """Check that the CIB passes crm_verify."""
     problems = [
         f"crm_verify on {response.node}: {response.error_summary}"
@@ -200,7 +200,7 @@ def cib_validity(evidence: Evidence) -> Assessment:
     return Assessment("crm_verify found no errors", tuple(problems), evidence.errors_for(VERIFY))
 
 
-def cib_consistency(evidence: Evidence) -> Assessment:
+def cib_consistency(evidence: AuditEvidence) -> Assessment:
     """Check that all nodes have the same CIB. A node may lag briefly during an update.
 
     The configuration, ``admin_epoch`` and ``epoch`` must agree. A lasting difference in ``num_updates`` alone is only
@@ -243,7 +243,7 @@ def _config_version(version: tuple[int, ...]) -> tuple[int, ...]:
     return version[:2]
 
 
-def _version_and_config(response: Response) -> tuple[tuple[int, ...], bytes]:
+def _version_and_config(response: QueryResponse) -> tuple[tuple[int, ...], bytes]:
     """Return the version and canonical configuration of a node's CIB. The status is compared by version only."""
     root = parse_xml(response.out)
     version = tuple(int(root.get(part) or 0) for part in ("admin_epoch", "epoch", "num_updates"))
@@ -253,7 +253,7 @@ def _version_and_config(response: Response) -> tuple[tuple[int, ...], bytes]:
 def unchanged(before: str) -> Audit:
     """Return an audit that checks that the configuration still matches the CIB *before*."""
 
-    def evaluate(evidence: Evidence) -> Assessment:
+    def evaluate(evidence: AuditEvidence) -> Assessment:
         now = first_cib(evidence)
         if not now:
             return Assessment("", (), (*evidence.errors_for(CIB), "no node returned its CIB"))

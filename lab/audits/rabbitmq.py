@@ -9,7 +9,7 @@ from typing import Any
 from quorate.admin.workstation.nodeconfig.rabbitmq import AMQP_USER
 from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.agents.rabbitmq.server.cluster_status import is_probe_queue
-from quorate.lab.audits.evidence import Assessment, Audit, Evidence, Query, Response
+from quorate.lab.audits.evidence import Assessment, Audit, AuditEvidence, Query, QueryResponse
 from quorate.lab.audits.pacemaker import CIB, configuration, first_cib
 from quorate.lib.scripts import read_script
 
@@ -20,7 +20,7 @@ USERS = Query("rabbitmq users", ("rabbitmqctl", "list_users", "--formatter", "js
 _DOWN = ("down", "crashed", "stopped", "minority", "terminated")
 
 
-def cluster(evidence: Evidence) -> Assessment:
+def cluster(evidence: AuditEvidence) -> Assessment:
     """Check that every node sees all nodes as running members, without partitions or alarms."""
     problems: list[str] = []
     responses = evidence.responses_to(STATUS)
@@ -54,7 +54,7 @@ def cluster_problems(status: dict[str, Any], nodes: Sequence[str]) -> list[str]:
     return problems
 
 
-def queues(evidence: Evidence) -> Assessment:
+def queues(evidence: AuditEvidence) -> Assessment:
     """Check that every quorum queue is online on every node, and that every mirrored queue has all its mirrors."""
     problems: list[str] = []
     count = 0
@@ -102,7 +102,7 @@ def queue_problems(queue: dict[str, Any], nodes: Sequence[str], mirror_count: in
     return problems
 
 
-def users(evidence: Evidence) -> Assessment:
+def users(evidence: AuditEvidence) -> Assessment:
     """Check that the services' AMQP user exists. Without it, the brokers run but reject every login."""
     problems: list[str] = []
     for response in evidence.responses_to(USERS):
@@ -114,7 +114,7 @@ def users(evidence: Evidence) -> Assessment:
     return Assessment(f"the AMQP user {AMQP_USER!r} exists", tuple(problems), evidence.errors_for(USERS))
 
 
-def _parse_json(response: Response) -> Any:
+def _parse_json(response: QueryResponse) -> Any:
     """Return the command's JSON output, or None if it failed or printed invalid JSON."""
     try:
         return json.loads(response.out) if response.rc == 0 else None

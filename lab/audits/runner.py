@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from quorate.lab.audits import galera, machine, pacemaker, rabbitmq
-from quorate.lab.audits.evidence import Assessment, Audit, Evidence, gather
+from quorate.lab.audits.evidence import Assessment, Audit, AuditEvidence, gather
 from quorate.lab.checkers.base import UNKNOWN, VALID
 from quorate.lab.services import SERVICES
 from quorate.lib.errors import Problem
@@ -23,14 +23,14 @@ if TYPE_CHECKING:
 AUDITS: tuple[Audit, ...] = (*pacemaker.AUDITS, *rabbitmq.AUDITS, *galera.AUDITS, *machine.AUDITS)
 _GENERAL = ("membership", "failures", "cib copies", "rabbitmq cluster", "power")
 REAL_AUDITS = (*(check for check in AUDITS if check.name in _GENERAL), galera.LIGHT)
-"""Those for a real cluster. The others assume a lab's accounts, placement, processes and empty firewall."""
+"""The audits for a real cluster. The other audits assume a lab's accounts, placement, processes and empty firewall."""
 SETTLE_TIMEOUT = 10.0
 """Seconds for transient states to clear."""
 _RETRY_INTERVAL = 1.0
 
 
 @dataclass(frozen=True)
-class Finding:
+class AuditFinding:
     """The result of one audit. *value* is the verdict (valid, invalid or unknown), and *detail* explains it."""
 
     name: str
@@ -38,7 +38,7 @@ class Finding:
     detail: str
 
 
-def audit(cluster: ClusterUnderTest, cib_before: str = "", timeout: float = SETTLE_TIMEOUT) -> Iterator[Finding]:
+def audit(cluster: ClusterUnderTest, cib_before: str = "", timeout: float = SETTLE_TIMEOUT) -> Iterator[AuditFinding]:
     """Yield the findings of all applicable audits in a fixed order, retrying for up to *timeout* seconds.
 
     With *cib_before*, also check that the configuration is unchanged. Never raises: anything that cannot be checked,
@@ -57,26 +57,26 @@ def audit(cluster: ClusterUnderTest, cib_before: str = "", timeout: float = SETT
         reason = f"cannot read the cluster's resources: {error}"
     applicable = [check for check in audits if check.service in services or not check.service]
     if reason:
-        # Run only the service-independent audits, and do not retry: waiting will not help.
+        # Run only the audits that need no service. Do not retry them, because waiting will not help.
         applicable = [check for check in audits if not check.service]
         timeout = 0.0
-    findings = {finding.name: finding for finding in _findings(cluster, applicable, services, timeout)}
+    findings = {finding.name: finding for finding in run_audits(cluster, applicable, services, timeout)}
     for check in audits:
         if check.name in findings:
             yield findings[check.name]
         elif reason:
-            yield Finding(check.name, UNKNOWN, reason[:400])
+            yield AuditFinding(check.name, UNKNOWN, reason[:400])
 
 
-def _findings(
+def run_audits(
     cluster: ClusterUnderTest, audits: Sequence[Audit], services: frozenset[str], timeout: float
-) -> list[Finding]:
+) -> list[AuditFinding]:
     """Run *audits*, and then retry those that are not valid for *timeout* seconds.
 
-    The time counts from the end of the first round. On a busy host that round alone can exceed the timeout, and its
-    queries reach the nodes seconds apart, so it cannot tell transient problems from lasting ones.
+    The time counts from the end of the first round. On a busy host the first round alone can exceed the timeout, and
+    its queries reach the nodes seconds apart, so one round cannot tell transient problems from lasting ones.
     """
-    findings: dict[str, Finding] = {}
+    findings: dict[str, AuditFinding] = {}
     remaining = list(audits)
     earlier = None
     deadline = None
@@ -84,7 +84,7 @@ def _findings(
         try:
             evidence = gather(cluster, [query for check in remaining for query in check.queries], services, earlier)
         except Problem as failure:
-            findings |= {check.name: Finding(check.name, UNKNOWN, str(failure)) for check in remaining}
+            findings |= {check.name: AuditFinding(check.name, UNKNOWN, str(failure)) for check in remaining}
             earlier = None
         else:
             findings |= {check.name: _evaluate(check, evidence) for check in remaining}
@@ -98,10 +98,10 @@ def _findings(
     return [findings[check.name] for check in audits]
 
 
-def _evaluate(check: Audit, evidence: Evidence) -> Finding:
+def _evaluate(check: Audit, evidence: AuditEvidence) -> AuditFinding:
     """Evaluate one audit. An exception gives an unknown verdict."""
     try:
         assessment = check.evaluate(evidence)
     except Exception as error:
         assessment = Assessment("", unknowns=(f"the audit crashed: {type(error).__name__}: {error}",))
-    return Finding(check.name, assessment.value, assessment.detail)
+    return AuditFinding(check.name, assessment.value, assessment.detail)

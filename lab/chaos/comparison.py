@@ -21,7 +21,10 @@ from quorate.lab.faults.unready import READ_LOCK
 _WRITER_NODE = NodesAt(Role.WRITER)
 _SLOW_NODE = sickness("slow-node", Role.WRITER)
 _EVERYTHING = ("sql-set", MIRRORED, "nova-api")
-"""Without ``sql-proxy``, whose clients stand for services on the nodes, and would lose their power too."""
+"""The workloads for a total outage.
+
+The list omits ``sql-proxy``, whose clients represent services on the nodes and would also lose their power.
+"""
 
 
 def _scenario(
@@ -40,7 +43,7 @@ def _scenario(
 
 
 COMPARISON = (
-    # An audited scenario first repairs what the total outage of the previous round has damaged.
+    # This scenario has audits, so it first repairs the damage from the total outage of the previous round.
     failover(_scenario("database-crash", Signal(SignalName.KILL, "galera", _WRITER_NODE), audit=True)),
     failover(_scenario("locking-backup", READ_LOCK, hold=45)),
     failover(_scenario("hung-disk", service_fault("hung-disk-galera", Role.WRITER), hold=45)),
@@ -49,6 +52,6 @@ COMPARISON = (
     failover(_scenario("hung-node", sickness("hung-node", Role.HOLDER), hold=60)),
     failover(_scenario("slow-node", _SLOW_NODE, hold=60), limit=SLOW_LIMIT),
     failover(_scenario("public-cable", sickness("public-cable", Role.HOLDER), hold=45)),
-    # Only an audited scenario restores a lost AMQP user, without which the lost messages could not be counted.
+    # Only a scenario with audits restores a lost AMQP user. Without that user, lost messages could not be counted.
     _scenario("total-outage", faults.find("power-off-on-all"), _EVERYTHING, hold=5, audit=True),
 )

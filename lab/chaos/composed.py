@@ -1,4 +1,4 @@
-"""The scenarios of composed faults: one by its name, or a series that is drawn from a seed."""
+"""Build the scenarios of composed faults: a single scenario from its name, or a series from a seed."""
 
 from __future__ import annotations
 
@@ -16,19 +16,19 @@ from quorate.lab.workloads.base import LoadProfile
 
 _HARMLESS = "harmless-"
 _HOLD = 30.0
-"""Seconds. The failover limit of a fault of one node makes that longer."""
+"""Seconds for which a fault is held. A fault of one node is held longer, as its failover limit requires."""
 _AFTER_EVENT = 15.0
 """Seconds for which the cluster is watched after the last pulse of a harmless event."""
 _RECOVERY = 120.0
 _FURTHER_CLIENTS = {
-    # The large answers to logins meet faults that small requests pass.
+    # Logins have large responses, which reveal faults that do not affect small requests.
     "keystone": LoadProfile(rate=2.0, min_rate=1.0),
     "ping-dashboard": LoadProfile(rate=1.0, min_rate=1.0),
 }
 
 
 def _base(fault: ComposedFault) -> Scenario:
-    """Every service has a client, because the fault can hit any of them."""
+    """Return a scenario with a client for every service, because the fault can hit any service."""
     return Scenario(
         fault.name,
         fault.description,
@@ -43,12 +43,18 @@ def _base(fault: ComposedFault) -> Scenario:
 
 
 def fault_scenario(fault: ComposedFault) -> Scenario:
-    """No node may be rebooted without need. If *fault* hits one node, the clients must fail over within the goal."""
+    """Return the scenario for *fault*, in which no node may be rebooted needlessly.
+
+    If *fault* hits only one node, the clients must also fail over in time.
+    """
     return failover(_base(fault), limit=GOAL) if fault.hits_one_node else _base(fault)
 
 
 def harmless_scenario(event: ComposedFault) -> Scenario:
-    """No node may be rebooted, and no member removed, without need. The clients have no time limit."""
+    """Return the scenario for a harmless event, in which no node may be rebooted or member removed needlessly.
+
+    The clients have no time limit.
+    """
     rhythms = [part.rhythm for part in event.parts]
     ends = [
         rhythm.delay + rhythm.length + _AFTER_EVENT if rhythm.length and not rhythm.period else _HOLD
@@ -63,7 +69,10 @@ def harmless_scenario(event: ComposedFault) -> Scenario:
 
 
 def find(name: str) -> Scenario | None:
-    """Return the scenario of a composed *name*, or None for another kind of name. Raises Problem if it is wrong."""
+    """Return the scenario of a composed *name*, or None if *name* is not composed.
+
+    Raises Problem if it is malformed.
+    """
     composed_name = name.removeprefix(_HARMLESS)
     if not is_composed(composed_name):
         return None
@@ -73,7 +82,7 @@ def find(name: str) -> Scenario | None:
 
 @dataclass(frozen=True)
 class Series:
-    """Scenarios that are drawn from a seed. Without ``--count``, there are *count* of them."""
+    """Scenarios that are drawn from a seed. *count* is their number if ``--count`` is not given."""
 
     description: str
     count: int
@@ -81,7 +90,7 @@ class Series:
     scenario: Callable[[ComposedFault], Scenario]
 
     def scenarios(self, cluster: ClusterUnderTest, seed: int, count: int | None) -> list[Scenario]:
-        """Draw from the effects that *cluster* supports. Raises Problem if those are too few."""
+        """Draw from the effects that *cluster* supports. Raises Problem if the cluster supports too few effects."""
         drawn = self.draw(seed, count or self.count, lambda effect: not effect.unavailable_reason(cluster))
         return [self.scenario(fault) for fault in drawn]
 

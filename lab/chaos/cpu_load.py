@@ -19,7 +19,10 @@ _STAT = Path("/proc/stat")
 _SATURATED = 0.9
 """The share of all CPU time that a saturated host uses."""
 _MUCH_OTHER_WORK = 0.2
-"""The share used outside the lab. A recovery alone can use all CPUs, and a failure is then still the cluster's own."""
+"""The share of all CPU time that work outside the lab must use, for the host to count as saturated.
+
+A recovery alone can use all CPUs, and that load does not invalidate the timings.
+"""
 _WINDOW = 15.0
 """Seconds of saturation that can make requests miss their deadline, however idle the rest of a run is."""
 
@@ -48,21 +51,24 @@ def parse_ticks(stat: str) -> Ticks:
 
 
 class Meter:
-    """Measures from the moment of its creation."""
+    """Measures the host's CPU utilization, from the moment at which the meter is created."""
 
     def __init__(self) -> None:
         self._began = time.monotonic()
         self._before = ticks()
 
     def utilization(self, min_seconds: float) -> float:
-        """Wait until it has measured for *min_seconds*, and return the utilization of all CPUs (0 to 1)."""
+        """Wait until the meter has run for *min_seconds*, and return the utilization of all CPUs (0 to 1)."""
         time.sleep(max(0.0, self._began + min_seconds - time.monotonic()))
         after = ticks()
         return (after.busy - self._before.busy) / max(after.total - self._before.total, 1)
 
 
 def saturation(before: Ticks, after: Ticks, other_work: int) -> str:
-    """Return why timings between two samples mean nothing, or an empty string. *other_work* is in clock ticks."""
+    """Return why the host was too busy for valid timings between two samples, or an empty string.
+
+    *other_work* is in clock ticks.
+    """
     total = max(after.total - before.total, 1)
     if (after.busy - before.busy) / total < _SATURATED or other_work / total < _MUCH_OTHER_WORK:
         return ""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.lab.audits.restraint import Restraint
+from quorate.lab.audits.restriction import Restriction
 from quorate.lab.chaos.scenario import CLIENTS, LIGHT, Scenario
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.composed.aliases import SLOW_NODES, STOPPED_SENTINEL
@@ -23,7 +23,7 @@ def _scenario(fault: Fault, *, hold: float = 0.0, restarts: str = "", allows_sto
         profiles=LIGHT,
         hold=hold,
         recovery=_RECOVERY,
-        restraint=Restraint(restarts=restarts, allows_stops=allows_stops),
+        restriction=Restriction(restarts=restarts, allows_stops=allows_stops),
     )
 
 

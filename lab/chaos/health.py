@@ -9,7 +9,7 @@ from quorate.lab.checkers.during_fault import GivesVerdict, NamesCause
 from quorate.lab.faults import unready
 from quorate.lab.faults.base import Fault
 from quorate.lab.faults.composed.aliases import service_fault
-from quorate.lab.faults.incidents import Incident
+from quorate.lab.faults.incidents import ScriptedIncident
 from quorate.lab.faults.roles import Role
 
 _WRITES = ("sql-proxy", "nova-api")
@@ -20,7 +20,7 @@ _RECOVERY = 240.0
 def _scenario(
     fault: Fault, workloads: tuple[str, ...], *causes: str, hold: float = 25.0, everywhere: bool = False
 ) -> Scenario:
-    """With *everywhere*, the clients on the affected node must work again too."""
+    """Return the scenario of a fault. With *everywhere*, the clients on the affected node must also work again."""
     scenario = Scenario(
         f"health-{fault.name}",
         fault.description,
@@ -32,7 +32,7 @@ def _scenario(
         samples_status=True,
         checkers=(NamesCause(causes),) if causes else (),
     )
-    is_shared = isinstance(fault, Incident) and fault.is_shared
+    is_shared = isinstance(fault, ScriptedIncident) and fault.is_shared
     return scenario if is_shared else failover(scenario)
 
 
@@ -71,7 +71,8 @@ HEALTH = (
         unready.FULL_LOG_DISKS,
         ("sql-proxy", "queue-quorum"),
         *(rf"(?=.*/var/log/{name})(?=.*(full|no space))" for name in ("mysql", "rabbitmq")),
-        # On a busy host, the broker's start fails after 45 s. Its cause is found only if the disk is still full then.
+        # On a busy host, the broker's start fails after 45 s. The agent finds the cause only if the disk is still full
+        # at that time.
         hold=70,
     ),
     replace(_scenario(unready.BUSY_HOST, ("sql-proxy",)), checkers=(GivesVerdict(),)),

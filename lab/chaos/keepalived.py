@@ -1,4 +1,4 @@
-"""Turn a lab with virtual IPs into the peer that many operators run: keepalived and HAProxy.
+"""Turn a lab with virtual IPs into a common alternative to Quorate: keepalived and HAProxy.
 
 The timings are those of Kolla-Ansible's roles ``loadbalancer`` and ``haproxy-config``. This is not Kolla itself. The
 database, the broker and their clients keep Quorate's settings, so only the APIs can be compared. Pacemaker is in
@@ -23,7 +23,8 @@ _INSTALL = read_script(__name__, "install_keepalived.sh")
 _TIMEOUT = 180.0
 _HAPROXY_CFG = "/etc/haproxy/haproxy.cfg"
 _HAPROXY_EDITS = {
-    # Kolla repeats no request, and has no last resort, no slow start, no keepalives and no chosen writer.
+    # Kolla does not retry requests. It has no backend of last resort, no slow start, no keepalives and no selected
+    # writer.
     r"(retry-on|http-request disable-l7-retry|server unchecked:|srvtcpka-|use-server \S+ if \S+ \S+-writer/).*": "",
     r"default-server (inter \d+s|slowstart \d+s)$": "",
     r" tcp-ut \d+s": "",
@@ -67,9 +68,9 @@ def require_virtual_ips(topology: Topology) -> None:
 
 
 def against_peer(scenario: Scenario) -> Scenario:
-    """Keep the fault and the load of *scenario*, and drop what it expects of Quorate."""
+    """Return *scenario* with its fault and its load, but without the checks that apply only to Quorate."""
     return replace(
-        scenario, peer=NAME, audit=False, checkers=(), restraint=None, requires_fencing=False, samples_status=False
+        scenario, peer=NAME, audit=False, checkers=(), restriction=None, requires_fencing=False, samples_status=False
     )
 
 
@@ -81,11 +82,14 @@ def with_kolla_settings(haproxy_cfg: str) -> str:
 
 
 def take_over(lab: ClusterUnderTest) -> None:
-    """Replace the sentinels and Pacemaker's address, unless that is done. The first node gets it. Raises Failed."""
+    """Replace the sentinels and Pacemaker's floating address with keepalived, unless keepalived already runs.
+
+    The first node gets the address. Raises Failed.
+    """
     first, *others = lab.nodes
     (resource,) = (resource for resource, address in virtual_ips(lab.topology) if address == lab.client_address)
     if resource in lab.exec(first, ["crm_resource", "--list-raw"]).out.split():
-        # crmsh removes a clone with its primitive. If it deleted the clone, the primitive would remain.
+        # crmsh removes a clone with its primitive. Deleting the clone instead would leave the primitive.
         unwanted = [resource, SENTINEL] if f"{SENTINEL}-clone" in lab.clones() else [resource]
         lab.exec(first, ["crm", "--wait", "resource", "stop", *unwanted], timeout=_TIMEOUT)
         lab.exec(first, ["crm", "--force", "configure", "delete", *unwanted], timeout=_TIMEOUT)

@@ -12,4 +12,4 @@ KNOWN_FAILURES: Mapping[str, str] = {
     "pause": "On two slow cores, Horizon's logins miss their deadline while the fenced node starts its services.",
     "servers-hung-node": "On two slow cores, most requests are late while the fenced node starts its services.",
 }
-"""What the clients see, by the scenario's name."""
+"""The description of what the clients see in each known failure, by the scenario's name."""

@@ -31,11 +31,12 @@ from quorate.lab.workloads.base import (
     LoadProfile,
     Refused,
     Rejected,
-    Session,
     Uncertain,
     Workload,
+    WorkloadSession,
 )
 from quorate.lab.workloads.endpoints import Resolver
+from quorate.lib.system.deadline import Deadline
 
 _INTERRUPT_DELAY = 0.1
 """Seconds after the timeout at which an operation's connections are shut down."""
@@ -43,7 +44,7 @@ _ABANDON_DELAY = 0.6
 """Seconds after the timeout at which an operation is abandoned."""
 _WATCHDOG_INTERVAL = 0.1
 _MAX_BACKLOG = 1.0
-"""Seconds of the schedule that are made up for after this program has got no CPU time. The rest is dropped."""
+"""After a stall of this program, the operations of at most this many seconds are started late. The rest are dropped."""
 _MAX_IDLE = 5.0
 """Seconds after which a session that is not needed any more is closed."""
 _FINAL_RETRY_DELAY = 0.5
@@ -54,7 +55,7 @@ class _Client:
     """A *session* with its *number* in the history, and the monotonic time at which its last operation ended."""
 
     number: int
-    session: Session
+    session: WorkloadSession
     idle_since: float = 0.0
 
 
@@ -76,7 +77,7 @@ class _Running:
     worker: int
     turn: int
     call: Call
-    session: Session
+    session: WorkloadSession
     final: bool
     since: float
     index: int = 0
@@ -94,8 +95,8 @@ class _Running:
 class Recorder:
     """Runs and records one workload. Call :meth:`start`, :meth:`stop` and then :meth:`run_final_reads`.
 
-    *endpoints* are the nodes. With *resolver*, only calls that name a node are sent to them directly.
-    *is_front_end* says that the other calls take the way of real users, so that they count wherever they end up.
+    *endpoints* are the nodes. With *resolver*, only calls that name a node are sent to them directly. *is_front_end*
+    says that the other calls use the same path as real users, so they count on whichever node serves them.
     """
 
     def __init__(
@@ -146,9 +147,9 @@ class Recorder:
     def stop(self) -> None:
         """Stop starting operations, wait for those in flight at most until their timeout, and close the sessions."""
         self.halt()
-        deadline = time.monotonic() + self.profile.timeout + _ABANDON_DELAY + 1.0
-        while self._running and time.monotonic() < deadline:
-            time.sleep(0.02)
+        for _ in Deadline(time, self.profile.timeout + _ABANDON_DELAY + 1.0).polls(0.02):
+            if not self._running:
+                break
         self._stopped.set()
         self._enforce_timeouts(math.inf)
         self._close_idle_sessions(math.inf)
@@ -201,7 +202,7 @@ class Recorder:
 
     # -- one operation -----------------------------------------------------------------------------------
 
-    def _begin(self, worker: int, session: Session, call: Call, *, final: bool = False) -> _Running:
+    def _begin(self, worker: int, session: WorkloadSession, call: Call, *, final: bool = False) -> _Running:
         """Register *call* as in flight. The caller must hold the lock."""
         turn = self._turns[call.f]
         self._turns[call.f] += 1
@@ -245,7 +246,8 @@ class Recorder:
         if self._follower is not None:
             with self._lock:
                 self._follower.ended(op)
-        # Must come after the write: stop() waits for this, and its caller then closes the history.
+        # Discard the operation only after writing its completion: stop() waits for this step, and the caller of stop()
+        # then closes the history.
         self._running.discard(running)
         if running.done is not None:
             running.done.set()
@@ -324,12 +326,15 @@ class Recorder:
                     due = max(due + 1 / rate, time.monotonic() - _MAX_BACKLOG)
 
     def _start_next(self) -> bool:
-        """Start the workload's next operation in a thread of its own. Return False if there is none to start."""
+        """Start the workload's next operation in a thread of its own.
+
+        Return False if there is no operation to start.
+        """
         with self._lock:
             call = None if self._stopping.is_set() else next(self._calls, None)
             if call is None:
                 return False
-            # The session that was used last, so that the others can be closed after a stall.
+            # Reuse the most recent session, so that the extra sessions from a stall become idle and can be closed.
             client = self._idle.pop() if self._idle else _Client(next(self._numbers), self.workload.open())
             running = self._begin(client.number, client.session, call)
         self._thread(self._work, client, running, name=str(client.number))
@@ -337,7 +342,7 @@ class Recorder:
 
     def _work(self, client: _Client, running: _Running) -> None:
         with self._recording_bugs():
-            # If the watchdog has abandoned the operation, it has also freed its slot.
+            # If the watchdog has abandoned the operation, the watchdog has also freed the operation's slot.
             finished = self._finish(running, self._record(running))
             if finished:
                 self._make_idle(client)
@@ -361,7 +366,10 @@ class Recorder:
 
     @contextmanager
     def _recording_bugs(self) -> Iterator[None]:
-        """Record an exception of the workload's own code, or the missing load would look like a run without errors."""
+        """Record an exception in the workload's own code.
+
+        Otherwise a run without load would look like one without errors.
+        """
         try:
             yield
         except Exception as error:
@@ -374,14 +382,14 @@ class Recorder:
             self._close(running.session)
 
     @staticmethod
-    def _close(session: Session) -> None:
+    def _close(session: WorkloadSession) -> None:
         with suppress(Exception):
             session.close()
 
     @staticmethod
-    def _interrupt(session: Session) -> None:
+    def _interrupt(session: WorkloadSession) -> None:
         if isinstance(session, Interruptible):
-            # If this fails, the operation is abandoned shortly afterwards.
+            # If the interrupt fails, the operation is abandoned shortly afterwards.
             with suppress(Exception):
                 session.interrupt()
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import random
 import time
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
@@ -18,7 +18,7 @@ from quorate.admin.workstation.cluster import pause_after_query
 from quorate.admin.workstation.progress import Progress
 from quorate.lab import history, workloads
 from quorate.lab.audits import runner
-from quorate.lab.audits.restraint import Snapshot, snapshot
+from quorate.lab.audits.restriction import Snapshot, snapshot
 from quorate.lab.chaos import cpu_load, keepalived
 from quorate.lab.chaos.known_failures import KNOWN_FAILURES
 from quorate.lab.chaos.recorder import Recorder
@@ -29,7 +29,7 @@ from quorate.lab.checkers.availability import Availability
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Checker, Verdict, run_checker, worst
 from quorate.lab.checkers.failover import DEADLINE, QUIET_REQUESTS
 from quorate.lab.checkers.false_green import FalseGreen
-from quorate.lab.checkers.recovery import Fencing, Recovery
+from quorate.lab.checkers.recovery import FencingChecker, Recovery
 from quorate.lab.checkers.violations import MIN_SUCCESSES
 from quorate.lab.cluster import health
 from quorate.lab.cluster.power import BootState
@@ -49,13 +49,14 @@ from quorate.lab.workloads.rpc import STOCK_RPC
 from quorate.lab.workloads.sql_set import ProxiedSqlSet
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.errors import Failed, Problem, Unavailable, with_notes
+from quorate.lib.system.deadline import Deadline
 
 CIB_BEFORE = "cib-before.xml"
 """The file in a scenario's directory that holds the CIB from before the fault."""
 WARM_UP = 180.0
 """Timeout in seconds for every workload to reach its required successes before the fault.
 
-A cold dashboard needs most of this when seven workloads share two slow CPUs.
+A cold dashboard needs most of this time when seven workloads share two slow CPUs.
 """
 _MIN_SUCCESSES_FLOOR = 5
 _WARM_UP_TARGET = 5.0
@@ -63,7 +64,7 @@ _WARM_UP_TARGET = 5.0
 MAX_CPU = 0.5
 """Highest CPU utilization before the fault, above which rates are halved. A booting node needs one of two cores."""
 _MIN_CPU_SAMPLE = 3.0
-"""Seconds over which that is measured at least. A shorter sample can fall between the expensive requests."""
+"""The minimum seconds for measuring the utilization. A shorter sample can fall between the expensive requests."""
 MAX_HALVINGS = 2
 """How often the request rates may be halved. With less traffic the results would be meaningless."""
 SLOW_START = 15.0
@@ -107,7 +108,10 @@ class Outcome:
 
     @property
     def known_failure(self) -> str:
-        """What is known about this failure, if the scenario is listed and failed only its clients. Otherwise empty."""
+        """The description of the known failure, if the scenario is listed and only its clients' checks failed.
+
+        Otherwise an empty string.
+        """
         scenario = self.scenario
         is_stricter = (
             (scenario.max_failover or 0) < FAILOVER_LIMIT
@@ -144,30 +148,10 @@ class _Run:
         """Execute the scenario. Raises :class:`Failed` if it is aborted; the fault is healed first."""
         with ExitStack() as hosts:
             with self.progress.step("preparing tables, queues and users"):
-                self.recorders = self._prepare_all(loads, hosts)
+                self.recorders = prepare_all(
+                    loads, lambda workload: self._prepare(workload, hosts), concurrently=self.cluster.disposable
+                )
             self._load_and_verify()
-
-    def _prepare_all(self, loads: Sequence[Workload], hosts: ExitStack) -> list[Recorder]:
-        """Start the clients' machines while the other workloads are prepared, and keep the order of *loads*."""
-        if not self.cluster.disposable:
-            # On a real cluster, the first workload that needs an account creates it.
-            recorders = []
-            for workload in loads:
-                recorders.append(self._prepare(workload, hosts))
-            return recorders
-        # One thread, because concurrent logins or changes of a schema would make a node look unready.
-        pool = ThreadPoolExecutor(1)
-        try:
-            local = {
-                load.name: pool.submit(self._prepare, load, hosts) for load in loads if not isinstance(load, Hosted)
-            }
-            hosted = {}
-            for load in loads:
-                if isinstance(load, Hosted):
-                    hosted[load.name] = self._prepare(load, hosts)
-            return [hosted.get(load.name) or local[load.name].result() for load in loads]
-        finally:
-            pool.shutdown(cancel_futures=True)
 
     def _prepare(self, workload: Workload, hosts: ExitStack) -> Recorder:
         workload.prepare(self.cluster)
@@ -215,17 +199,20 @@ class _Run:
             raise failure
 
     def _wait_for_good_requests(self) -> None:
-        """Continue the load until every outage has visibly ended, because one good request does not show that."""
-        deadline = time.monotonic() + _GOOD_REQUESTS_TIMEOUT
-        while not all(map(self._is_good_again, self.recorders)) and time.monotonic() < deadline:
-            time.sleep(0.2)
+        """Continue the load until every outage has ended.
+
+        A single good request does not show that an outage has ended.
+        """
+        for _ in Deadline(time, _GOOD_REQUESTS_TIMEOUT).polls(0.2):
+            if all(map(self._is_good_again, self.recorders)):
+                return
 
     def _is_good_again(self, recorder: Recorder) -> bool:
         if recorder.workload.name == STOCK_RPC:
             return True
         ops = tuple(recorder.ops)
         machines = len({op.direct_to for op in ops}) if recorder.workload.name in self.scenario.per_node else 1
-        # The operations are in the order of their ends, so some of these may have started before a bad one.
+        # The operations are sorted by their end, so some of these good operations may have started before a bad one.
         latest = ops[-2 * QUIET_REQUESTS * machines :]
         return all(op.outcome == OK and op.seconds <= self.scenario.deadline for op in latest)
 
@@ -259,8 +246,8 @@ class _Run:
             return
         with self.progress.step("auditing the cluster"):
             findings = list(runner.audit(self.cluster, self.cib_before))
-            if self.scenario.restraint:
-                findings.append(self.scenario.restraint.audit(self.cluster, self.before_fault, self.hit_nodes))
+            if self.scenario.restriction:
+                findings.append(self.scenario.restriction.audit(self.cluster, self.before_fault, self.hit_nodes))
             for finding in findings:
                 self.log.mark(
                     history.AUDIT, name=finding.name, value=finding.value, message=self.cluster.masked(finding.detail)
@@ -279,9 +266,10 @@ class _Run:
             )
 
     def _start_load(self) -> cpu_load.Meter:
-        """Warm up all workloads, and return the meter that has run since the last of them started.
+        """Warm up all workloads, and return the meter that has run since the last workload started.
 
-        The heartbeats start last, because the first requests to an API are expensive, and both can saturate a host.
+        The heartbeats start last, because the first requests to an API are expensive, and both loads together can
+        saturate a host.
         """
         last = [recorder for recorder in self.recorders if recorder.workload.name == Heartbeats.name]
         first = [recorder for recorder in self.recorders if recorder not in last]
@@ -330,7 +318,7 @@ class _Run:
         scenario = self.scenario
         rng = random.Random(self.seed)
         self.boots = call_each(self.cluster.power.state, self.cluster.nodes)
-        if scenario.restraint:
+        if scenario.restriction:
             self.before_fault = {node: snapshot(self.cluster, node) for node in self.cluster.nodes}
         with self.progress.step(f"fault: {scenario.fault.description}"), ExitStack() as fault:
             if scenario.peer:
@@ -358,7 +346,7 @@ class _Run:
                         _record_healing(self.log, scenario.fault.name, injected)
         self.interrupts.check()
         with self.progress.step("waiting for the cluster to recover"):
-            self._wait_for_recovery(scenario.recovery, injected)
+            wait_for_recovery(self.cluster, injected, scenario.recovery, self.log, self.progress)
 
     def _hold(self, sampler: StatusSampler) -> None:
         """Wait until the fault is to be healed."""
@@ -372,42 +360,66 @@ class _Run:
         after = call_each(self.cluster.power.state, self.cluster.nodes)
         self.log.mark(history.REBOOTED, nodes=[node for node, state in after.items() if state != self.boots[node]])
 
-    def _wait_for_recovery(self, timeout: float, injected: Injected) -> None:
-        """Wait up to *timeout* seconds for the cluster to be healthy. Raises :class:`Failed`.
 
-        To allow for slow hosts, the wait extends to twice *timeout* while Pacemaker is still running actions.
-        """
-        started = time.monotonic()
-        deadline = started + timeout
-        while True:
-            # A query takes seconds on a busy host. Only problems that are seen after the last action may end the wait.
-            now = time.monotonic()
-            if now > deadline - BETWEEN_ACTIONS and self._has_pending_actions():
-                deadline = min(time.monotonic() + BETWEEN_ACTIONS, started + 2 * timeout)
-            # In this order, Pacemaker's view is newer than the evidence that it has acted.
-            if not (problems := injected.outstanding() or health.health_problems(self.cluster)):
-                break
-            self.progress.detail(problems[0])
-            if now > deadline:
-                # Raises Unavailable if Docker is unreachable, which makes the verdict unknown instead of invalid.
-                self.cluster.power.state(self.cluster.nodes[0])
-                message = f"the cluster did not recover within {now - started:.0f} s: {'; '.join(problems)}"
-                self.log.mark(history.GAVE_UP, message=message)
-                raise Failed(message)
-            time.sleep(pause_after_query(time.monotonic() - now))
-        self.log.mark(history.RECOVERED)
+def prepare_all(
+    loads: Sequence[Workload], prepare: Callable[[Workload], Recorder], *, concurrently: bool
+) -> list[Recorder]:
+    """Call *prepare* for each workload, and return the recorders in the order of *loads*.
 
-    def _has_pending_actions(self) -> bool:
-        try:
-            return self.cluster.health().has_pending_actions
-        except Failed:
-            return False
+    With *concurrently*, the clients' machines start while the other workloads are prepared. A real cluster does not
+    allow that, because the first workload that needs an account creates the account there.
+    """
+    if not concurrently:
+        return [prepare(load) for load in loads]
+    # Use one thread, because concurrent logins or schema changes would make a node look unready.
+    pool = ThreadPoolExecutor(1)
+    try:
+        local = {load.name: pool.submit(prepare, load) for load in loads if not isinstance(load, Hosted)}
+        hosted = {load.name: prepare(load) for load in loads if isinstance(load, Hosted)}
+        return [hosted.get(load.name) or local[load.name].result() for load in loads]
+    finally:
+        pool.shutdown(cancel_futures=True)
+
+
+def wait_for_recovery(
+    cluster: ClusterUnderTest, injected: Injected, timeout: float, log: HistoryLog, progress: Progress
+) -> None:
+    """Wait up to *timeout* seconds for *cluster* to be healthy, and mark the result in *log*. Raises :class:`Failed`.
+
+    To allow for slow hosts, the wait extends to twice *timeout* while Pacemaker is still running actions.
+    """
+    started = time.monotonic()
+    deadline = started + timeout
+    while True:
+        # A query takes seconds on a busy host. Give up only for problems that were seen after Pacemaker's last action.
+        now = time.monotonic()
+        if now > deadline - BETWEEN_ACTIONS and _has_pending_actions(cluster):
+            deadline = min(time.monotonic() + BETWEEN_ACTIONS, started + 2 * timeout)
+        # Check the fault's remaining effects first, so that Pacemaker's status is newer than the result of that check.
+        if not (problems := injected.outstanding() or health.health_problems(cluster)):
+            break
+        progress.detail(problems[0])
+        if now > deadline:
+            # Raises Unavailable if Docker is unreachable, which makes the verdict unknown instead of invalid.
+            cluster.power.state(cluster.nodes[0])
+            message = f"the cluster did not recover within {now - started:.0f} s: {'; '.join(problems)}"
+            log.mark(history.GAVE_UP, message=message)
+            raise Failed(message)
+        time.sleep(pause_after_query(time.monotonic() - now))
+    log.mark(history.RECOVERED)
+
+
+def _has_pending_actions(cluster: ClusterUnderTest) -> bool:
+    try:
+        return cluster.health().has_pending_actions
+    except Failed:
+        return False
 
 
 def required_successes(profile: LoadProfile) -> int:
     """Return how many operations of a workload must succeed before the fault.
 
-    Slow workloads need fewer: twenty logins at one per 1.5 s would add half a minute to every run.
+    Slow workloads need fewer successes: twenty logins at one per 1.5 s would add half a minute to every run.
     """
     return (
         max(_MIN_SUCCESSES_FLOOR, min(MIN_SUCCESSES, round(profile.rate * _WARM_UP_TARGET)))
@@ -433,7 +445,8 @@ def run(
     reason = scenario.unavailable_reason(cluster)
     if reason:
         raise Problem(f"scenario {scenario.name}: {reason}")
-    # The drill has chosen its workloads already, also for APIs that Pacemaker does not manage.
+    # Only a lab's scenario is adapted. The drill has already chosen its workloads, also for APIs that Pacemaker does
+    # not manage.
     if cluster.disposable:
         scenario = adapt_to_topology(scenario, cluster.topology)
     loads = [workloads.make(name, cluster.topology) for name in scenario.workloads]
@@ -514,12 +527,15 @@ def _run(
 
 
 def _save_cib(cluster: ClusterUnderTest, path: Path, cib: str) -> None:
-    """The CIB of a real cluster often has the passwords of its fence devices."""
+    """Write *cib* to *path* with secrets masked.
+
+    The CIB of a real cluster often has the passwords of its fence devices.
+    """
     path.write_text(cluster.masked(cib), encoding="utf-8")
 
 
 def _record_healing(log: HistoryLog, fault: str, injected: Injected) -> None:
-    """Record what the *fault* has learned while it was held and healed."""
+    """Record the events and findings that the *fault* has collected while it was held and healed."""
     _record_events(log, injected.events)
     for problem in injected.findings:
         log.mark(history.AUDIT, name=fault, value=INVALID if problem else VALID, message=problem or "as expected")
@@ -558,7 +574,7 @@ def _is_own_lab(scenario: Scenario, cluster: ClusterUnderTest) -> bool:
 
 
 def _judges_status(scenario: Scenario, cluster: ClusterUnderTest) -> bool:
-    """Return whether the run samples ``quorate status``. Other agents than ours give it nothing to show."""
+    """Return whether the run samples ``quorate status``. The status is useful only with Quorate's agents."""
     return scenario.samples_status or _is_own_lab(scenario, cluster)
 
 
@@ -567,7 +583,7 @@ def checkers(scenario: Scenario, loads: Sequence[Workload], *, judges_status: bo
     judged = tuple(workload.name for workload in loads if workload.name != STOCK_RPC)
     return (
         Recovery(limit=scenario.max_recovery),
-        *([Fencing()] if scenario.requires_fencing else []),
+        *([FencingChecker()] if scenario.requires_fencing else []),
         *([FalseGreen(judged, scenario.per_node, scenario.deadline)] if judges_status else []),
         *scenario.checkers,
         *([Audits()] if scenario.audit else []),

@@ -8,7 +8,7 @@ from typing import TypeVar
 
 from quorate.cib.topology.model import Topology
 from quorate.lab import workloads
-from quorate.lab.audits.restraint import Restraint
+from quorate.lab.audits.restriction import Restriction
 from quorate.lab.checkers.base import VALID, Checker
 from quorate.lab.checkers.failover import DEADLINE
 from quorate.lab.cluster.under_test import ClusterUnderTest
@@ -26,11 +26,20 @@ SERVER_WORKLOADS = ("servers", "servers-strict")
 MIRRORED = "queue-mirrored"
 """The workload that needs mirrored queues."""
 FAILOVER_LIMIT = 15.0
-"""The default limit in seconds for the failover time after a fault of one node: ten, and a margin for a busy host."""
+"""The default limit in seconds for the failover time after a fault of one node.
+
+The limit is the goal of 10 s, plus a margin for a busy host.
+"""
 RELAPSE_TIME = 25.0
-"""Seconds for which such a fault lasts beyond its limit and a request's deadline, so that a relapse shows."""
+"""Seconds for which a fault of one node lasts beyond the failover limit and a request's deadline.
+
+In this time, the run can observe whether the clients fail again.
+"""
 CLIENTS = ("ping-keystone", "nova-api", ProxiedSqlSet.name, Heartbeats.name, RPC)
-"""The API, SQL and RPC clients of every fault of one node. They take the same way as users and services."""
+"""The API, SQL and RPC clients that run during every fault of one node.
+
+These clients use the same path as users and services.
+"""
 LIGHT = {"ping-keystone": LoadProfile(rate=4.0, min_rate=1.0)}
 _Limit = TypeVar("_Limit", int, float)
 
@@ -52,14 +61,17 @@ class Scenario:
         per_node: The workloads whose clients run on several machines, each of which is judged by itself.
         everywhere: Whether the clients on the affected node, and requests that are sent straight to it, count too.
         max_failed: The most requests of any workload that may fail after the fault, or None.
-        max_recovery: The most seconds from the healing to full health, or None. Unlike *recovery*, it ends no wait.
+        max_recovery: The most seconds from the healing to full health, or None. Unlike *recovery*, this limit is only
+            checked afterwards, and is not a timeout.
         fails_over: Whether every workload must be good again while the fault lasts. See :func:`failover`.
         requires_fencing: Whether the cluster must fence the affected nodes.
         samples_status: Whether to sample ``quorate status`` throughout the fault, and not only while clients fail.
         checkers: Further checkers, beside those that the other attributes and the workloads imply.
-        restraint: What the cluster must not stop or evict. It is checked with the audits.
-        gathers_roles: Whether the first node is made the writer and the holder beforehand. It leads the queues anyway.
-        peer: The name of the peer that stands in for Quorate, if any. Only the APIs are judged then.
+        restriction: What the cluster must not stop or evict. The audits check this.
+        gathers_roles: Whether the active database server and the virtual IPs are moved to the first node beforehand.
+            The first node always has the queues' leaders.
+        peer: The name of the alternative, such as keepalived, that replaces Quorate, if any. Only the APIs are judged
+            then.
     """
 
     name: str
@@ -83,7 +95,7 @@ class Scenario:
     max_failed: int | None = None
     max_recovery: float | None = None
     fails_over: bool = False
-    restraint: Restraint | None = None
+    restriction: Restriction | None = None
     gathers_roles: bool = False
     peer: str = ""
 
@@ -97,7 +109,10 @@ class Scenario:
 
 
 def failover(scenario: Scenario, *, limit: float = FAILOVER_LIMIT, clients: Sequence[str] = CLIENTS) -> Scenario:
-    """Add the workloads *clients* to the *scenario* of one node, and require all to work again in *limit* seconds."""
+    """Add the workloads *clients* to a *scenario* that hits one node.
+
+    All clients must work again within *limit* seconds.
+    """
     return replace(
         scenario,
         workloads=tuple(dict.fromkeys((*scenario.workloads, *clients))),
@@ -116,9 +131,9 @@ def with_limits(
     max_failed: int | None = None,
     max_recovery: float | None = None,
 ) -> Scenario:
-    """Apply the user's limits, which :class:`Scenario` describes. None leaves one as it is.
+    """Apply the user's limits, which :class:`Scenario` describes. None leaves a limit unchanged.
 
-    A stricter limit of the scenario stays, unless it is only the default for a failover.
+    A stricter limit of the scenario stays, unless that limit is only the default failover limit.
     """
     if deadline is not None:
         scenario = replace(scenario, deadline=deadline)
@@ -147,7 +162,10 @@ def without_relays(scenario: Scenario) -> Scenario:
 
 
 def adapt_to_topology(scenario: Scenario, topology: Topology) -> Scenario:
-    """Drop the workloads of services that *topology* lacks, and that of mirrored queues if it sets ``mirror=none``."""
+    """Drop the workloads of services that *topology* lacks.
+
+    With ``mirror=none``, also drop the workload of mirrored queues.
+    """
     if topology.frontend.proxy is None:
         scenario = without_relays(scenario)
     present = {service.name for service in topology.services}

@@ -1,8 +1,8 @@
 """The catalogue of scenarios and scenario groups. Scenarios are named after their fault.
 
-A fault of one controller always has API, SQL and RPC clients, and lasts long enough to show a relapse. Beside those,
-each scenario runs only the workloads that its fault can affect, because three nodes and all clients may share two CPU
-cores. Hold and recovery times are in seconds.
+A fault of one controller always has API, SQL and RPC clients, and lasts long enough to show whether the clients fail
+again. Beside those clients, each scenario runs only the workloads that its fault can affect, because three nodes and
+all clients may share two CPU cores. Hold and recovery times are in seconds.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ from quorate.lab.faults.operations import Ban, Move
 from quorate.lab.faults.power import PowerAction, PowerFault
 from quorate.lab.faults.process import Signal, SignalName
 from quorate.lab.faults.roles import Role
-from quorate.lab.faults.schedule import Schedule, Step
+from quorate.lab.faults.schedule import Schedule, ScheduledFault
 from quorate.lab.faults.selection import NodesAt
 from quorate.lab.services import BASE_SERVICES, SERVICES
 from quorate.lab.workloads.heartbeats import Heartbeats
@@ -44,40 +44,43 @@ _APIS = ("keystone", "nova-api", "dashboard")
 _QUEUES = ("queue-mirrored", "queue-quorum")
 _SQL = ("sql-set", "sql-register")
 _DATABASE = ("keystone", *_SQL)
-"""Includes keystone, to show the effect on an application that uses the database."""
+"""The workloads for a database fault.
+
+The list includes keystone, to show the effect on an application that uses the database.
+"""
 _DATA = (*_QUEUES, "sql-set", "sql-register")
 
 _NO_HOLD = 0.0
 _HANG_HOLD = 30.0
-"""A hung process is only restarted after its monitor (every 10 s) has timed out."""
+"""Seconds for which a hang is held. A hung process is only restarted after its monitor (every 10 s) has timed out."""
 _FENCING_HOLD = 20.0
-"""A lost node is fenced after about 15 s."""
+"""Seconds for which a fault that leads to fencing is held. A lost node is fenced after about 15 s."""
 _OUTAGE_HOLD = 5.0
 """Long enough for every client to notice a total outage."""
 _DETECTION_HOLD = 5.0
-"""The cluster reports itself healthy until it has detected the change."""
+"""Seconds to wait until the cluster detects a fault. Until then, the cluster still reports itself healthy."""
 _PARTITION_HOLD = 30.0
-"""The minority is fenced after about 15 s and reboots while still partitioned, where it must do no harm."""
+"""The minority is fenced after about 15 s and reboots while still partitioned, and must then do no harm."""
 _EVICTION_HOLD = 25.0
-"""Galera suspects a silent peer after 5 s and evicts it after 15 s."""
+"""Long enough for an eviction. Galera suspects a silent peer after 5 s and evicts it after 15 s."""
 _DISK_FULL_HOLD = 25.0
-"""Two monitors run while nothing can be written."""
+"""Long enough for two monitors to run while nothing can be written."""
 
 _PLUG_HOLD = 30.0
 """Long enough for two attempts to fence the node."""
 _BOOT_HOLD = 45.0
-"""Long enough to request a server after the failover, and to see it active."""
+"""Long enough to request a server after the failover, and to see the server become active."""
 _INCIDENT_HOLD = 90.0
 """Long enough for a failed start to be retried, and for a deep monitor to run."""
 
 _SHORT_RECOVERY = 120.0
 """Restarting one instance takes 10-30 s on an idle host, and up to twice that under full load."""
 _LONG_RECOVERY = 240.0
-"""Starting all services of a node or the cluster takes 50-100 s on an idle host, twice that on a slow one."""
+"""Starting all services of a node or the cluster takes 50-100 s on an idle host, twice that on a slow host."""
 _DATA_NODE_RECOVERY = 400.0
 """An NDB data node copies from its peer for a minute or more after its start action, with no action pending."""
 _CLOUD_RECOVERY = 400.0
-"""A node of the profile ``full`` starts twenty services."""
+"""The recovery timeout of a cloud. A node of the profile ``full`` starts twenty services."""
 
 
 def _scenario(
@@ -104,7 +107,7 @@ def _for_fault(
 def _hits_one_node(fault: Fault) -> bool:
     if isinstance(fault, Partition):
         return fault.shape in (partitions.ISOLATE, partitions.HALVES, partitions.INBOUND, partitions.OUTBOUND)
-    if isinstance(fault, incidents.Incident):
+    if isinstance(fault, incidents.ScriptedIncident):
         return not fault.is_shared and (fault.crash is None or fault.crash.is_one_node)
     if isinstance(fault, ComposedFault):
         return fault.hits_one_node
@@ -213,7 +216,7 @@ SCENARIOS: tuple[Scenario, ...] = (
 
 
 def _with_servers(fault: Fault, hold: float = _NO_HOLD, *, graceful: bool = False) -> Scenario:
-    """The servers replace the usual clients, because they use the APIs, SQL and RPC, and need both cores."""
+    """Replace the usual clients with ``servers``, which uses the APIs, SQL and RPC, and needs both cores."""
     workloads = ("servers-strict",) if graceful else ("servers", Heartbeats.name)
     scenario = _for_fault(fault, workloads, hold, _CLOUD_RECOVERY)
     return replace(scenario, name=f"servers-{fault.name}", workloads=workloads, steady_load=10.0)
@@ -243,7 +246,7 @@ SUBSET = (
 _DRILL = (
     *(f"kill-{name}" for name in ("keystone", "nova-api", "rabbitmq", "galera", "ndb-data", "ndb-sql")),
     "hang-keystone",
-    # A partition needs the fencing, so that is tested first.
+    # A partition depends on fencing, so fencing is tested first.
     "power-off",
     "partition-isolate",
 )
@@ -281,7 +284,7 @@ def _scenarios_on(nodes: NodesAt, service: str) -> Iterator[Scenario]:
     yield _for_fault(Ban(service, nodes), load, _DETECTION_HOLD, _LONG_RECOVERY)
 
 
-def _incident(fault: incidents.Incident) -> Scenario:
+def _incident(fault: incidents.ScriptedIncident) -> Scenario:
     hold = _INCIDENT_HOLD if fault.correction else _NO_HOLD
     scenario = _for_fault(fault, LOADS.get(fault.service, _APIS), hold, _LONG_RECOVERY)
     if fault in (incidents.MISSPELLED_OPTION, incidents.MISSPELLED_OPTION_ON_JOINER):
@@ -291,33 +294,35 @@ def _incident(fault: incidents.Incident) -> Scenario:
 
 
 REGRESSIONS = (
-    # The stop resumed the server during its eviction, and the other two then excluded each other.
+    # Regression: the stop resumed a hung server during its eviction, and the other two servers then excluded each
+    # other.
     replace(
         _scenario("hang-galera", _SQL, _HANG_HOLD),
         name="hang-galera-without-outage",
         description="hang-galera; the other nodes must keep committing",
         max_failover=10.0,
     ),
-    # The third node got an incomplete IST from the second, and its start then blocked Pacemaker for five minutes.
+    # Regression: an incomplete IST from the second node made the third node's start block Pacemaker for five minutes.
     replace(
         _scenario("kill-galera-on-all", _SQL, _NO_HOLD, recovery=60.0),
         name="kill-galera-on-all-without-stall",
         description="kill-galera-on-all; no start may run into its timeout",
     ),
-    # A node that had just regained quorum removed both of its peers from an alias. It also cost them their quorum.
+    # Regression: a node that had just regained quorum removed both peers from an alias, and made them lose their
+    # quorum.
     _for_fault(LossyNode(), _APIS, _INCIDENT_HOLD, _LONG_RECOVERY),
-    # The broker confirmed messages between losing its mirrors and pausing.
+    # Regression: an isolated broker confirmed messages after it had lost its mirrors, and before it paused.
     _for_fault(incidents.ISOLATED_QUEUE_LEADER, _QUEUES, _EVICTION_HOLD, _LONG_RECOVERY),
-    # Clients reconnected to that broker before it had paused, and got more such confirms.
+    # Regression: clients reconnected to an isolated broker before it paused, and that broker confirmed their messages.
     _for_fault(incidents.SLOW_PAUSE, _QUEUES, _EVICTION_HOLD, _LONG_RECOVERY),
-    # A mirror took over while its broker was pausing, although the leader kept confirming.
+    # Regression: a mirror took over while its broker was pausing, although the leader kept confirming.
     replace(
         _for_fault(
             # This seed cuts the link between n2 and n3. The queues' leader is n1. The broker that exits is
             # started again while the link is still down.
             Schedule(
                 "partition-between-mirrors",
-                (Step(at=0, fault=faults.find("partition-bridge-tcp-25672"), hold=70, seed=1),),
+                (ScheduledFault(at=0, fault=faults.find("partition-bridge-tcp-25672"), hold=70, seed=1),),
             ),
             _QUEUES,
             hold=70.0,
@@ -325,14 +330,14 @@ REGRESSIONS = (
         ),
         description="cut the link between two brokers, while both still reach the one that leads the queues",
     ),
-    # The peers resumed from the tables of a broker that hung in its shutdown, and promoted an empty mirror.
+    # Regression: the peers resumed from the tables of a broker that hung in its shutdown, and promoted an empty mirror.
     replace(
         _for_fault(
             Schedule(
                 "partition-with-hung-pause",
                 (
-                    Step(at=0, fault=incidents.HUNG_PAUSE, hold=35, seed=0),
-                    Step(at=2, fault=incidents.ISOLATED_MIRROR, hold=33, seed=0),
+                    ScheduledFault(at=0, fault=incidents.HUNG_PAUSE, hold=35, seed=0),
+                    ScheduledFault(at=2, fault=incidents.ISOLATED_MIRROR, hold=33, seed=0),
                 ),
             ),
             _QUEUES,
@@ -341,22 +346,22 @@ REGRESSIONS = (
         ),
         description="cut all links between the brokers, and restore them while the queues' leader hangs in its pause",
     ),
-    # The paused broker was restarted while a peer was booting to unpause it, which doubled the outage.
+    # Regression: a paused broker was restarted while a peer was booting to unpause it, which doubled the outage.
     replace(
         _scenario("power-off-on-two", _QUEUES, _FENCING_HOLD, _LONG_RECOVERY),
         name="power-off-on-two-without-stall",
         description="power-off-on-two; the paused broker must resume with the first peer",
         max_failover=90.0,
     ),
-    # A failed start left its broker booting, and Mnesia later chose that broker's outdated tables.
+    # Regression: a failed start left its broker booting, and Mnesia later chose that broker's outdated tables.
     replace(
         _for_fault(
             Schedule(
                 "partition-during-broker-recovery",
                 (
-                    Step(at=0, fault=Signal(SignalName.KILL, "rabbitmq", NodesAt(1, 2)), hold=0, seed=0),
+                    ScheduledFault(at=0, fault=Signal(SignalName.KILL, "rabbitmq", NodesAt(1, 2)), hold=0, seed=0),
                     # This seed cuts the link between those two nodes.
-                    Step(at=18, fault=faults.find("partition-bridge"), hold=20, seed=1475216845),
+                    ScheduledFault(at=18, fault=faults.find("partition-bridge"), hold=20, seed=1475216845),
                 ),
             ),
             _QUEUES,
@@ -370,32 +375,32 @@ REGRESSIONS = (
 
 
 @dataclass(frozen=True)
-class Group:
+class ScenarioGroup:
     """Scenarios that can be run under one name."""
 
     description: str
     scenarios: tuple[Scenario, ...]
 
 
-GROUPS: Mapping[str, Group] = {
-    "all": Group("every scenario above", SCENARIOS),
-    "smoke": Group("quick test: kill each service of the lab, then power off a node, under light load", SMOKE),
-    "drill": Group(
+GROUPS: Mapping[str, ScenarioGroup] = {
+    "all": ScenarioGroup("every scenario above", SCENARIOS),
+    "smoke": ScenarioGroup("quick test: kill each service of the lab, then power off a node, under light load", SMOKE),
+    "drill": ScenarioGroup(
         "about 15 minutes, one node at a time; the default for your own cluster",
         tuple(scenario for name in _DRILL for scenario in SCENARIOS if scenario.name == name),
     ),
-    "plugs": Group("pull the plug of each node in turn, and compare our RPC clients with stock ones", PLUGS),
-    "sick": Group("one controller stays in the cluster, but is cut off, hung, slow or blocked", SICK),
-    "sick-by-role": Group(
+    "plugs": ScenarioGroup("pull the plug of each node in turn, and compare our RPC clients with stock ones", PLUGS),
+    "sick": ScenarioGroup("one controller stays in the cluster, but is cut off, hung, slow or blocked", SICK),
+    "sick-by-role": ScenarioGroup(
         "each of those on the holder of the address, the writer, the DC and another node", SICK_BY_ROLE
     ),
-    "sick-extra": Group(
+    "sick-extra": ScenarioGroup(
         "a sick controller with a blocked log, with a dead fence device, and for ten minutes", SICK_EXTRA
     ),
-    "harmless": Group("load, stalls and routine work, for which nothing may be stopped or evicted", HARMLESS),
-    "comparison": Group("faults for any set of agents, judged by what the clients see", COMPARISON),
-    "cloud": Group("boot servers while controllers fail; needs --profile cloud", CLOUD),
-    "services": Group(
+    "harmless": ScenarioGroup("load, stalls and routine work, for which nothing may be stopped or evicted", HARMLESS),
+    "comparison": ScenarioGroup("faults for any set of agents, judged by what the clients see", COMPARISON),
+    "cloud": ScenarioGroup("boot servers while controllers fail; needs --profile cloud", CLOUD),
+    "services": ScenarioGroup(
         "kill, terminate and hang each service of the profiles cloud and full, and each declared one",
         tuple(
             replace(_scenario(f"{verb}-{service.name}", ("servers",), hold), audit=verb == "hang")
@@ -404,22 +409,26 @@ GROUPS: Mapping[str, Group] = {
             for verb, hold in (("kill", _NO_HOLD), ("term", _NO_HOLD), ("hang", _HANG_HOLD))
         ),
     ),
-    "incidents": Group(
+    "incidents": ScenarioGroup(
         "configuration mistakes, overload and a slow SST",
         tuple(map(_incident, incidents.INCIDENTS)),
     ),
-    "health": Group("one instance runs but cannot work; clients must recover, and the status must say why", HEALTH),
-    "damaged-files": Group(
+    "health": ScenarioGroup(
+        "one instance runs but cannot work; clients must recover, and the status must say why", HEALTH
+    ),
+    "damaged-files": ScenarioGroup(
         "truncate, zero and delete each kind of state file on one node",
         tuple(map(_incident, incidents.DAMAGED_FILES)),
     ),
-    "regressions": Group("the bugs that random faults have found", REGRESSIONS),
-    "subset": Group(
+    "regressions": ScenarioGroup("the bugs that random faults have found", REGRESSIONS),
+    "subset": ScenarioGroup(
         "one scenario per kind of fault",
         tuple(scenario for name in SUBSET for scenario in SCENARIOS if scenario.name == name),
     ),
     **{
-        f"{name}-subsets": Group(f"kill, hang, power off and ban {name} on each subset of three nodes", subsets(name))
+        f"{name}-subsets": ScenarioGroup(
+            f"kill, hang, power off and ban {name} on each subset of three nodes", subsets(name)
+        )
         for name in LOADS
     },
 }
@@ -428,7 +437,7 @@ GROUPS: Mapping[str, Group] = {
 def declared(topology: Topology | None) -> Iterator[Scenario]:
     """Yield a kill, a termination and a hang of each service that *topology* declares.
 
-    The declared APIs of its project get clients, because users reach a daemon only through those.
+    The declared APIs of the service's project get clients, because users reach a daemon only through an API.
     """
     services = topology.declared if topology else ()
     for service in services:
@@ -440,7 +449,7 @@ def declared(topology: Topology | None) -> Iterator[Scenario]:
             yield replace(scenario, profiles={**scenario.profiles, **dict.fromkeys(pings, LIGHT["ping-keystone"])})
 
 
-def groups(topology: Topology | None) -> dict[str, Group]:
+def groups(topology: Topology | None) -> dict[str, ScenarioGroup]:
     """Return :data:`GROUPS` with the scenarios of the services that *topology* declares."""
     services = GROUPS["services"]
     return {**GROUPS, "services": replace(services, scenarios=(*services.scenarios, *declared(topology)))}

@@ -9,18 +9,18 @@ from quorate.lab.chaos import scenarios
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults.base import Fault
-from quorate.lab.faults.composed.effect import Action
+from quorate.lab.faults.composed.effect import EffectAction
 from quorate.lab.faults.composed.fault import ComposedFault
-from quorate.lab.faults.incidents import Incident
+from quorate.lab.faults.incidents import ScriptedIncident
 from quorate.lab.faults.network import Partition
 from quorate.lab.faults.power import PowerAction, PowerFault
 from quorate.lab.faults.process import Signal
-from quorate.lab.faults.schedule import Schedule, Step
+from quorate.lab.faults.schedule import Schedule, ScheduledFault
 
 NAME = "random"
 DESCRIPTION = "overlapping faults from a seeded schedule, for --duration"
 SECOND_FAULT_SHARE = 0.7
-# All in seconds. The second fault of a pair hits the first one's detection or recovery.
+# All values are in seconds. The second fault of a pair starts during the detection or recovery of the first fault.
 SECOND_FAULT_DELAY = (2, 30)
 PAUSE = (60, 120)
 RECOVERY_TIMEOUT = 400.0
@@ -30,7 +30,7 @@ def is_eligible(fault: Fault) -> bool:
     """Return whether *fault* may overlap with others. Operator actions and power losses assume a stable cluster."""
     if isinstance(fault, PowerFault):
         return fault.kind in (PowerAction.POWER_OFF, PowerAction.PAUSE, PowerAction.RESET) and not fault.apart
-    if isinstance(fault, Incident):
+    if isinstance(fault, ScriptedIncident):
         return fault.ends_with_boot
     if isinstance(fault, ComposedFault):
         return not any(part.effect.survives_reboot for part in fault.parts)
@@ -41,18 +41,18 @@ def _conflict(first: Fault, second: Fault) -> bool:
     """Return whether healing one fault would heal the other too. All partitions share their firewall rules."""
     if isinstance(first, Partition):
         return isinstance(second, Partition)
-    is_throttle = isinstance(first, ComposedFault) and first.has_action(Action.STARVE)
-    return (is_throttle or isinstance(first, Incident)) and first == second
+    is_throttle = isinstance(first, ComposedFault) and first.has_action(EffectAction.STARVE)
+    return (is_throttle or isinstance(first, ScriptedIncident)) and first == second
 
 
-def plan(candidates: Sequence[Scenario], seed: int, duration: float) -> tuple[Step, ...]:
+def plan(candidates: Sequence[Scenario], seed: int, duration: float) -> tuple[ScheduledFault, ...]:
     """Return steps that begin within *duration* seconds. A longer schedule with the same seed extends a shorter one."""
     rng = random.Random(seed)
-    steps: list[Step] = []
+    steps: list[ScheduledFault] = []
 
-    def add(at: int, choices: Sequence[Scenario]) -> Step:
+    def add(at: int, choices: Sequence[Scenario]) -> ScheduledFault:
         chosen = rng.choice(choices)
-        steps.append(Step(at, chosen.fault, chosen.hold, rng.randrange(2**31)))
+        steps.append(ScheduledFault(at, chosen.fault, chosen.hold, rng.randrange(2**31)))
         return steps[-1]
 
     at = 0
@@ -66,7 +66,10 @@ def plan(candidates: Sequence[Scenario], seed: int, duration: float) -> tuple[St
 
 
 def random_scenario(cluster: ClusterUnderTest, seed: int, duration: float, notify: Callable[[str], None]) -> Scenario:
-    """Return the scenario for *cluster*, and pass its schedule to *notify*. It depends only on the services."""
+    """Return the scenario for *cluster*, and pass its schedule to *notify*.
+
+    The schedule is the same for clusters with the same services.
+    """
     candidates = [
         scenario
         for scenario in scenarios.SCENARIOS

@@ -12,11 +12,14 @@ from quorate.lab.faults.unfenced import UnfencedHang
 from quorate.lab.faults.unready import BLOCKED_JOURNAL
 
 SLOW_LIMIT = 30.0
-"""The limit in seconds where a node or a member is only slow, because that takes longer to tell from a short stall."""
+"""The limit in seconds for a slow node or member. It takes longer to distinguish slowness from a short stall."""
 _RECOVERY = 300.0
 
 _ON_HOLDER = ("public-cable", "public-port", "service-cable", "service-port", "hung-node")
-"""The others hit a node that no client needs, so whatever the clients suffer is the harm that it does to its peers."""
+"""The faults that hit the node with the clients' address.
+
+The other faults hit a node without clients, to measure how that node harms its peers.
+"""
 
 
 def _scenario(fault: Fault) -> Scenario:
@@ -26,11 +29,11 @@ def _scenario(fault: Fault) -> Scenario:
 
 
 SICK = tuple(_scenario(sickness(name, Role.HOLDER if name in _ON_HOLDER else Role.OTHER)) for name in SICKNESSES)
-"""Each fault once, on the role where it tells most."""
+"""One scenario for each fault, on the node role for which the result is most informative."""
 SICK_BY_ROLE = tuple(_scenario(sickness(name, role)) for name in SICKNESSES for role in Role)
 SICK_EXTRA = (
     _scenario(BLOCKED_JOURNAL),
-    # This outlasts a firewall block that expires after 60 s.
+    # Hold this fault for longer than a firewall block, which expires after 60 s.
     replace(_scenario(UnfencedHang(limit=FAILOVER_LIMIT)), hold=80.0),
     replace(
         _scenario(sickness("service-cable", Role.HOLDER)),

@@ -22,7 +22,7 @@ from quorate.lab.workloads.rpc import RPC
 from quorate.lab.workloads.sql_set import ProxiedSqlSet
 
 _WRITER_NODE = NodesAt(Role.WRITER)
-"""The worst case, because the database's load balancer prefers this node."""
+"""The node whose failure is the worst case, because the database's load balancer prefers this node."""
 _API_READS = ("ping-keystone", "ping-nova-api", "ping-dashboard")
 _API_WRITES = ("keystone", "nova-api")
 _QUEUES = (MIRRORED, "queue-quorum")
@@ -33,7 +33,7 @@ _PROFILES = {
     **dict.fromkeys(_API_WRITES, LoadProfile(rate=2.0)),
     Heartbeats.name: replace(Heartbeats.profile, min_rate=0.0),
 }
-"""Low rates, so that a host with two cores has CPU left for the recovery. On a slow one, even the commits fall."""
+"""Low rates, so that a host with two cores has CPU left for the recovery. A slow host also gets fewer commits."""
 
 
 def _scenario(name: str, fault: Fault, writes: tuple[str, ...], hold: float = 0.0) -> Scenario:
@@ -64,4 +64,4 @@ SMOKE = (
         requires_fencing=True,
     ),
 )
-"""Covers both databases. The suite skips services that are not in the lab's topology."""
+"""The scenarios cover both databases. The suite skips services that are not in the lab's topology."""

@@ -1,7 +1,7 @@
 """Record what ``quorate status`` says during a run.
 
 Frequent samples take almost half of two slow cores, at a raised priority. So unless a scenario checks the text of the
-status, it is sampled only while a client keeps failing.
+status, the status is sampled only while a client keeps failing.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _POLL_INTERVAL = 0.5
 
 
 def keeps_failing(ops: Sequence[Op], now: float, deadline: float) -> bool:
-    """Return whether requests have been bad for WINDOW, and still are. *ops* are in the order of their ends."""
+    """Return whether requests have been bad for WINDOW, and are still bad. *ops* are sorted by their end."""
     recent = takewhile(lambda op: op.ended > now - 3 * WINDOW, reversed(ops))
     bad = [op for op in recent if op.outcome != OK or op.seconds > deadline]
     starts = [op.began for op in bad]
@@ -65,7 +65,7 @@ class StatusSampler:
     def _sample(self) -> None:
         began = self.log.now()
         try:
-            # An old backup must not pass for the status having noticed the fault.
+            # Ignore capacity warnings. A warning about an old backup would look as if the status had noticed the fault.
             report = replace(collect_status(self.cluster.remote), shortages=())
         except Exception as error:
             self.log.mark(history.HARNESS_ERROR, message=f"cannot sample the status: {with_notes(error)}")

@@ -42,7 +42,7 @@ class Restorer(Protocol):
     def restore(self, cib_before: str = "", *, audited: bool = False) -> str:
         """Make the cluster serve, and pass the audits against the CIB *cib_before*.
 
-        Return why it had to be recreated, or an empty string. Raises Failed if it stays unhealthy.
+        Return why the cluster had to be recreated, or an empty string. Raises Failed if it stays unhealthy.
 
         Args:
             audited: Skip the audits.
@@ -53,10 +53,10 @@ class Restorer(Protocol):
 
 
 class TargetSelector:
-    """Chooses the node that a scenario hits. This one leaves that to the fault.
+    """Chooses the node that a scenario hits. This default selector lets the fault choose the node.
 
     Attributes:
-        covered: The names of the scenarios that need not run, because an earlier one has hit their target.
+        covered: The names of the scenarios that need not run, because an earlier scenario has hit their target.
     """
 
     def __init__(self) -> None:
@@ -82,7 +82,10 @@ def estimate(scenarios: Sequence[Scenario], nodes: int = 3) -> float:
 
 
 def _affects_whole_node(scenario: Scenario) -> bool:
-    """The workloads alone do not tell, because the smoke group and the drill choose their own."""
+    """Return whether the fault affects a whole node.
+
+    The workloads do not show that, because the smoke group and the drill choose their own workloads.
+    """
     if isinstance(scenario.fault, Partition):
         return not scenario.fault.spares_corosync
     if isinstance(scenario.fault, ComposedFault):
@@ -106,7 +109,8 @@ def run_all(
     *restorer* prepares the cluster for each scenario, and the outcome records if that needed a rebuild. After the last
     scenario the cluster only has to be healthy: audit findings are left in place for inspection.
 
-    Scenarios that the cluster does not support are skipped. If the only one is unsupported, raises :class:`Problem`.
+    Scenarios that the cluster does not support are skipped. If the only scenario is unsupported, raises
+    :class:`Problem`.
     """
     progress = progress or Progress()
     selector = selector or TargetSelector()
@@ -139,7 +143,10 @@ def run_all(
 def without_other_database(
     scenarios: Sequence[Scenario], cluster: ClusterUnderTest, named: Collection[str]
 ) -> list[Scenario]:
-    """Drop NDB's scenarios for a cluster without NDB, and otherwise Galera's. Keep those whose name is in *named*."""
+    """Drop NDB's scenarios for a cluster without NDB, and Galera's scenarios for a cluster with NDB.
+
+    Keep each scenario whose name is in *named*.
+    """
     other = "galera" if cluster.on_ndb else "ndb-"
     kept = [
         scenario
@@ -159,7 +166,7 @@ def check_folder(folder: Path, *, private: bool = False) -> None:
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
         raise Problem(f"{folder}: already exists and is not an empty directory; choose another with --report")
     try:
-        # Redaction cannot find everything that is private in the logs of a real cluster.
+        # Keep the directory private, because redaction can miss private data in the logs of a real cluster.
         folder.mkdir(mode=0o700 if private else 0o777, parents=True, exist_ok=True)
     except OSError as error:
         raise Problem(f"{folder}: cannot create the report directory: {error.strerror or error}") from error

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from quorate.lab.checkers import failover
 from quorate.lab.checkers.base import UNKNOWN, VALID, Verdict, quote, too_slow
-from quorate.lab.checkers.failover import DEADLINE, FaultPeriod, Grade, Measurement, Request
+from quorate.lab.checkers.failover import DEADLINE, FaultPeriod, Grade, GradedRequest, Measurement
 from quorate.lab.checkers.violations import low_traffic_reason
 from quorate.lab.history import FAULT, INFO, INJECTED, OK, RECOVERED, History, Op
 
@@ -31,8 +31,10 @@ class Availability:
         deadline, per_node, everywhere: See :func:`quorate.lab.checkers.failover.judged_requests`.
 
     Metrics:
-        failover time, return time: Those of the worst client. See :class:`quorate.lab.checkers.failover.Measurement`.
-        judged, slow, bad, stray: The requests since the fault that count for these times. The last are also bad.
+        failover time, return time: The times of the worst client. See
+            :class:`quorate.lab.checkers.failover.Measurement`.
+        judged, slow, bad, stray: The requests since the fault that count for these times. A stray request also counts
+            as bad.
         failed in flight, failed late: Failures that started before, and after, the injection completed.
         p50, p95, p99: Latency of successes before the fault, during fault and recovery, and afterwards.
     """
@@ -50,7 +52,7 @@ class Availability:
     def name(self) -> str:
         return f"availability of {self.workload}"
 
-    def requests(self, history: History) -> dict[str, list[Request]]:
+    def requests(self, history: History) -> dict[str, list[GradedRequest]]:
         """Return the graded requests of each client that is judged."""
         return failover.judged_requests(
             history, self.workload, deadline=self.deadline, per_node=self.per_node, everywhere=self.everywhere
@@ -98,7 +100,7 @@ class Availability:
             counts += f", {strays} of them stray"
         offending = quote([request.op for request in bad if request.op] or late or failed)
         observed = ops[-1].began - period.start
-        # An interrupted run ends its load at any time.
+        # An interrupted run can end its load at any time.
         ended_early = math.isinf(failover_time) and not period.is_held and observed < (self.max_failover or 0)
         exceeded = [] if ended_early else list(self._exceeded_limits(failover_times, return_time))
         if self.max_failed is not None and len(failed) > self.max_failed:
@@ -118,8 +120,11 @@ class Availability:
         return Verdict(self.name, VALID, f"{times}; {counts}", metrics=metrics, offending=offending)
 
     def _failover_time(self, measurement: Measurement, period: FaultPeriod) -> float:
-        """Return infinity if the client had to fail over, but it was the healing that helped."""
-        # A request that starts shortly before the healing can wait for that, and still meet its deadline.
+        """Return the failover time.
+
+        The time is infinite if the client had to fail over, but worked again only after the healing.
+        """
+        # A request that starts shortly before the healing can wait for the healing, and still meet its deadline.
         latest = period.end - self.deadline
         outages = measurement.failover_outages
         if self.fails_over and period.is_held and outages and outages[-1].end > latest:
@@ -171,7 +176,8 @@ def _latencies(phases: Mapping[str, Sequence[Op]]) -> dict[str, float]:
         metrics[f"ok {phase}"] = len(seconds)
         for percent in PERCENTILES if seconds else ():
             # Nearest-rank method, so the result is a measured value.
-            metrics[f"p{percent} {phase} (s)"] = round(seconds[-(-percent * len(seconds) // 100) - 1], 6)
+            rank = math.ceil(percent * len(seconds) / 100)
+            metrics[f"p{percent} {phase} (s)"] = round(seconds[rank - 1], 6)
     return metrics
 
 

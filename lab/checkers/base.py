@@ -44,7 +44,7 @@ def worst(values: Sequence[str]) -> str:
 def too_slow(history: History, message: str) -> tuple[str, str]:
     """Return the value and the message of a verdict about time or failed requests, which a saturated host can cause.
 
-    A verdict about data must never use this.
+    A saturated host does not explain lost data, so a checker of data must never use this function.
     """
     if saturated := history.mark(SATURATED):
         return UNKNOWN, f"{saturated.detail['message']}, so repeat this on an idle host. What was seen: {message}"

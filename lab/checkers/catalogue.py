@@ -34,7 +34,8 @@ class CatalogueChecker:
         resurrected: Listed after it was deleted or observed to be absent.
         unexpected: Listed although its create failed or had not started.
         duplicated: Appears twice in one list.
-        repeated: Not found by a delete, although only existing objects are deleted. The delete has run twice.
+        repeated: Not found by a delete, although only existing objects are deleted. This shows that the delete has run
+            twice.
     """
 
     workload: str

@@ -10,7 +10,7 @@ from quorate.lab.history import FAULT, HEALING, STATUS, History, Mark
 
 
 def _samples(history: History) -> list[Mark]:
-    """A sample that ends after the healing has begun could show the healed cluster."""
+    """Return the samples of the status during the fault. Omit those that end after the healing has begun."""
     healing = history.mark(HEALING)
     return [sample for sample in history.all(STATUS) if healing is None or sample.t < healing.t]
 

@@ -21,15 +21,16 @@ DEADLINE = 5.0
 SLOW = 1.0
 """Seconds above which a request that meets its deadline is shown as slow. It still counts as good."""
 
-# An outage has ended after this long and this many good requests in a row. So one error in ten never ends it.
+# An outage ends after this many seconds and this many good requests in a row. If one request in ten fails, the outage
+# never ends.
 _QUIET_SECONDS = 5.0
 QUIET_REQUESTS = 10
 _STRAY_SECONDS = 1.0
-"""Stray errors all occur within this time."""
+"""Stray errors, which are tolerated and begin no outage, must all occur within this many seconds."""
 _STRAY_SHARE = 0.01
 """Stray errors may be this share of a client's requests, rounded up.
 
-That applies separately to the time of the fault and to that of the return.
+The share applies separately to the requests during the fault and to the requests after the healing.
 """
 _MAX_SILENCE = 5.0
 """Seconds without any request after which a client counts as down. Every workload sends more often."""
@@ -42,10 +43,10 @@ class Grade(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
-    """A request that was due at *start*. At *decided*, it had ended or missed its deadline.
+class GradedRequest:
+    """A request that was due at *start*. At the time *decided*, the request had ended or missed its deadline.
 
-    *op* is None if it never started.
+    *op* is None if the request never started.
     """
 
     start: float
@@ -58,11 +59,11 @@ class Request:
 class Outage:
     """A period that begins with the first of the *bad* requests.
 
-    It ends at the start of the next good request after the last one. If the load ended before the requests had
-    stayed good, *end* is infinite.
+    The outage ends at the start of the first good request after the last bad request. If the load ended before the
+    requests had stayed good, *end* is infinite.
     """
 
-    bad: tuple[Request, ...]
+    bad: tuple[GradedRequest, ...]
     end: float
 
     @property
@@ -75,7 +76,7 @@ class FaultPeriod:
     """The time for which a fault was in effect.
 
     Attributes:
-        start: When it took effect.
+        start: When the fault took effect.
         end: When its healing began. A fault that needs no healing, such as a kill, ends a moment after its start.
         is_held: Whether the fault lasted until it was healed.
     """
@@ -84,8 +85,11 @@ class FaultPeriod:
     end: float
     is_held: bool
 
-    def covers(self, request: Request) -> bool:
-        """Return whether *request* belongs to the fault. One that is in flight at the healing may be hit by that."""
+    def covers(self, request: GradedRequest) -> bool:
+        """Return whether *request* belongs to the fault.
+
+        A request in flight at the healing may fail because of the healing.
+        """
         return (request.decided if self.is_held else request.start) < self.end
 
 
@@ -95,15 +99,15 @@ class Measurement:
 
     Attributes:
         failover_outages: The outages that began while the fault lasted.
-        return_outages: The later ones, while the node or the instance returned.
+        return_outages: The later outages, while the node or the instance returned.
         strays: The bad requests that are tolerated, and belong to no outage.
-        failover_time: Seconds from the fault to the end of the last of the first kind. Infinite if it has none.
-        return_time: Seconds after the fault's end for which the client had an outage. Infinite if one has no end.
+        failover_time: Seconds from the fault to the end of the last failover outage. Infinite if it never ends.
+        return_time: Seconds after the fault's end for which the client had an outage. Infinite if it never ends.
     """
 
     failover_outages: tuple[Outage, ...]
     return_outages: tuple[Outage, ...]
-    strays: tuple[Request, ...]
+    strays: tuple[GradedRequest, ...]
     failover_time: float
     return_time: float
 
@@ -127,15 +131,15 @@ def fault_period(history: History) -> FaultPeriod | None:
 
 def judged_requests(
     history: History, workload: str, *, deadline: float = DEADLINE, per_node: bool = False, everywhere: bool = False
-) -> dict[str, list[Request]]:
+) -> dict[str, list[GradedRequest]]:
     """Grade the requests of *workload*, and return them for each client in the order of their start.
 
     With *per_node*, the node of an operation is the machine that sent it, and each machine is a client of its own.
     Otherwise there is one client, whose name is empty.
 
-    If the fault hit one node, the requests that were bound to it are left out, unless *everywhere* is set. They come
-    from that node's own services, or a workload sent them there past the front end to compare the nodes' data.
-    If it hit several, the same applies to the clients that have ended with a reboot of their node.
+    If the fault hit one node, the requests that were bound to that node are left out, unless *everywhere* is set. Such
+    requests come from that node's own services, or bypass the front end to compare the nodes' data. If the fault hit
+    several nodes, the clients on rebooted nodes are left out in the same way.
     """
     ops = [op for op in history.of(workload) if not op.final]
     if not ops:
@@ -148,7 +152,7 @@ def judged_requests(
     elif per_node and not everywhere:
         ignored = history.rebooted or ()
     missed = [mark.t for mark in history.all(MISSED) if mark.detail["workload"] == workload]
-    # The load lasts at least until the healing, so a workload that stops earlier is silent.
+    # The load must last until the healing. If a workload stops earlier, the remaining time counts as an outage.
     load_end = max([*(op.began for op in ops), *missed, *(mark.t for mark in history.all(HEALING))])
     by_client: dict[str, list[Op]] = {}
     for op in ops:
@@ -160,13 +164,13 @@ def judged_requests(
         starts = sorted([*(op.began for op in own), *missed, load_end])
         never_started = [*missed, *_silent_seconds(starts)] if client or not per_node else []
         requests = [_graded(op, deadline, per_node=per_node) for op in own if op.direct_to not in ignored]
-        requests += [Request(start, start, Grade.BAD) for start in never_started]
+        requests += [GradedRequest(start, start, Grade.BAD) for start in never_started]
         clients[client] = sorted(requests, key=lambda request: request.start)
     return clients
 
 
-def _graded(op: Op, deadline: float, *, per_node: bool) -> Request:
-    # A machine that refuses a request is down, even though the next one then sends it.
+def _graded(op: Op, deadline: float, *, per_node: bool) -> GradedRequest:
+    # A client machine that refuses a request counts as down, even if the next machine then sends the request.
     was_passed_on = per_node and op.direct_to not in ("", op.node)
     if op.outcome != OK or op.seconds > deadline or was_passed_on:
         grade = Grade.BAD
@@ -174,7 +178,7 @@ def _graded(op: Op, deadline: float, *, per_node: bool) -> Request:
         grade = Grade.SLOW
     else:
         grade = Grade.GOOD
-    return Request(op.began, min(op.ended, op.began + deadline), grade, op)
+    return GradedRequest(op.began, min(op.ended, op.began + deadline), grade, op)
 
 
 def _silent_seconds(starts: Sequence[float]) -> Iterator[float]:
@@ -184,7 +188,7 @@ def _silent_seconds(starts: Sequence[float]) -> Iterator[float]:
             yield from (earlier + second for second in range(1, math.ceil(later - earlier)))
 
 
-def measure(requests: Sequence[Request], fault: FaultPeriod) -> Measurement:
+def measure(requests: Sequence[GradedRequest], fault: FaultPeriod) -> Measurement:
     """Return what the client with these *requests*, sorted by their start, saw of the *fault*."""
     since_fault = [request for request in requests if request.decided >= fault.start]
     outages = list(_outages(since_fault))
@@ -209,9 +213,9 @@ def measure(requests: Sequence[Request], fault: FaultPeriod) -> Measurement:
     )
 
 
-def _outages(requests: Sequence[Request]) -> Iterator[Outage]:
-    bad: list[Request] = []
-    good: list[Request] = []
+def _outages(requests: Sequence[GradedRequest]) -> Iterator[Outage]:
+    bad: list[GradedRequest] = []
+    good: list[GradedRequest] = []
     for request in requests:
         if request.grade != Grade.BAD:
             good.append(request)
@@ -226,22 +230,25 @@ def _outages(requests: Sequence[Request]) -> Iterator[Outage]:
 
 
 def _belongs_to_fault(outage: Outage, fault: FaultPeriod) -> bool:
-    """Return whether *outage* began while the fault lasted, and not only with a stray error before the return."""
+    """Return whether *outage* began during the fault.
+
+    One stray error just before the healing does not make a later outage belong to the fault.
+    """
     early = [request for request in outage.bad if fault.covers(request)]
     if not early:
         return False
     return len(early) == len(outage.bad) or not _could_be_stray(early, fault)
 
 
-def _could_be_stray(bad: Sequence[Request], fault: FaultPeriod) -> bool:
-    # An error right after the fault is part of the failover, however short that is.
+def _could_be_stray(bad: Sequence[GradedRequest], fault: FaultPeriod) -> bool:
+    # An error just after the fault is part of the failover, even if the failover is very short.
     return bad[-1].start - bad[0].start < _STRAY_SECONDS and bad[0].start > fault.start + GOAL
 
 
 def _without_strays(
     outages: Sequence[Outage], *, requests: int, fault: FaultPeriod
-) -> tuple[tuple[Outage, ...], tuple[Request, ...]]:
-    """Split the *outages* of a period with so many *requests* into real ones and stray errors."""
+) -> tuple[tuple[Outage, ...], tuple[GradedRequest, ...]]:
+    """Split *outages* into real outages and stray errors. *requests* is the number of requests in their period."""
     isolated = [outage for outage in outages if _could_be_stray(outage.bad, fault)]
     strays = tuple(request for outage in isolated for request in outage.bad)
     if len(strays) > math.ceil(_STRAY_SHARE * requests):

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from operator import attrgetter
 
 from quorate.lab.checkers.base import VALID, Verdict, quote, too_slow
-from quorate.lab.checkers.failover import DEADLINE, Grade, Request, judged_requests
+from quorate.lab.checkers.failover import DEADLINE, Grade, GradedRequest, judged_requests
 from quorate.lab.history import STATUS, History
 
 WINDOW = 10.0
@@ -22,7 +22,7 @@ _MARGIN = 5.0
 class FalseGreen:
     """Invalid if a sample is OK although a tenth of one client's requests has been bad for :data:`WINDOW`.
 
-    The clients on the affected node count too, unless that node was rebooted, which has ended them.
+    The clients on the affected node count too, unless a reboot of that node has ended those clients.
 
     Attributes:
         workloads: The workloads whose clients are judged.
@@ -56,7 +56,7 @@ class FalseGreen:
             return Verdict(self.name, VALID, "no client failed for long enough to sample the status", metrics)
         return Verdict(self.name, VALID, f"no false OK in {len(samples)} samples", metrics)
 
-    def _clients(self, history: History) -> Iterator[tuple[str, list[Request]]]:
+    def _clients(self, history: History) -> Iterator[tuple[str, list[GradedRequest]]]:
         """Yield the title and the requests of each client."""
         for workload in self.workloads:
             by_machine = judged_requests(
@@ -67,10 +67,10 @@ class FalseGreen:
                     yield f"{workload} on {machine}" if machine else workload, requests
 
 
-def _between(requests: Sequence[Request], start: float, end: float) -> Sequence[Request]:
+def _between(requests: Sequence[GradedRequest], start: float, end: float) -> Sequence[GradedRequest]:
     first, last = (bisect_left(requests, edge, key=attrgetter("start")) for edge in (start, end))
     return requests[first:last]
 
 
-def _bad(requests: Sequence[Request]) -> list[Request]:
+def _bad(requests: Sequence[GradedRequest]) -> list[GradedRequest]:
     return [request for request in requests if request.grade == Grade.BAD]

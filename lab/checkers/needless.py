@@ -1,4 +1,4 @@
-"""Check that the cluster has rebooted no node, and removed no member, without need."""
+"""Check that the cluster has not needlessly rebooted a node or removed a member."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from quorate.lab.checkers.failover import GOAL, SLOW
 from quorate.lab.history import EVENT, FAULT, INJECTED, OK, OUT_OF_RING, RESTARTS, History, Mark
 
 _CLIENTS_OF = {"galera": ("sql",), "ndb-data": ("sql",), "ndb-sql": ("sql",), "rabbitmq": ("rpc", "queue")}
-"""The services that have members, and how the names of their workloads begin."""
+"""The services that have members, and the name prefixes of their workloads."""
 _REMOVAL = re.compile(rf"\w+ of ({'|'.join(_CLIENTS_OF)})(?![\w-])")
 _LOG_DELAY = 2.0
-"""Seconds by which Pacemaker may log a removal late. The removal itself can have delayed the requests of that time."""
+"""Seconds by which Pacemaker may log a removal late. The removal itself may have delayed requests in that time."""
 
 
 @dataclass(frozen=True)

@@ -18,7 +18,10 @@ DRAIN = "drain"
 
 
 class _Consumer(NamedTuple):
-    """A consume or drain that may have taken *max_unrecorded* messages, published until the time *until*."""
+    """A consume or drain whose result is unknown.
+
+    It may have taken up to *max_unrecorded* of the messages published before the time *until*.
+    """
 
     until: float
     max_unrecorded: float

@@ -27,7 +27,8 @@ class Recovery:
 
     The metrics are seconds from the start of the injection until detection, until the first instance recovered, and
     until all had. The first instance is the next start (or promotion) of the failed resource on an affected node, as
-    far as resource and nodes are known. With a *limit*, all must have recovered that many seconds after the healing.
+    far as resource and nodes are known. With a *limit*, all instances must have recovered that many seconds after the
+    healing.
     """
 
     name: str = "recovery"
@@ -35,7 +36,7 @@ class Recovery:
 
     def check(self, history: History) -> Verdict:
         gave_up = history.mark(GAVE_UP)
-        # Prefer the recovery timeout to the errors that it caused.
+        # Report the recovery timeout instead of the errors that the timeout has caused.
         error = "; ".join(
             str(mark.detail.get("message")) for mark in ([gave_up] if gave_up else history.all(HARNESS_ERROR))
         )
@@ -76,7 +77,7 @@ class Recovery:
 
 
 @dataclass(frozen=True)
-class Fencing:
+class FencingChecker:
     """Valid if the cluster fenced every affected node; unknown without a confirmed fault or without cluster events."""
 
     name: str = "fencing"

@@ -18,11 +18,12 @@ _KINDS = {"lost": "confirmed casts are lost", "unsubscribed": "fanouts did not a
 class RpcChecker:
     """Checks ``exchange`` N and the final ``received``.
 
-    An exchange is a cast to a peer, a fanout, and a call to the peer. Its result names the ``peer``, and lists which
-    of the three are ``done``. ``received`` returns a host's numbers by kind, or None if the host has been restarted.
+    An exchange is a cast to a peer, a fanout, and a call to the peer. The result of an exchange names the ``peer``, and
+    lists which of the three messages are ``done``. ``received`` returns a host's numbers by kind, or None if the host
+    has been restarted.
 
-    oslo.messaging promises a fanout only to the servers that are listening. One that is missed before the recovery is
-    therefore only counted.
+    oslo.messaging promises a fanout only to the servers that are listening. A fanout that is missed before the recovery
+    is therefore counted, but is no violation.
     """
 
     workload: str

@@ -38,7 +38,7 @@ _BOOT = 30.0
 """Seconds that are enough to request a server and to see it active."""
 
 
-class Server(NamedTuple):
+class NovaServer(NamedTuple):
     """A server as the API lists it. *task* is its ``task_state``, or empty."""
 
     id: str
@@ -48,7 +48,10 @@ class Server(NamedTuple):
 
     @property
     def is_busy(self) -> bool:
-        """Whether Nova is still working on the server. Just before it disappears, it is DELETED and has no task."""
+        """Whether Nova is still working on the server.
+
+        Just before a server disappears, the server is DELETED and has no task.
+        """
         return self.status in (BUILD, DELETED) or bool(self.task)
 
 
@@ -59,10 +62,10 @@ class ServerChecker:
     oslo.messaging acknowledges a message before it is processed, so a request dies with the process that holds it,
     whatever the configuration. Unless *strict* is set, a problem is therefore only counted, as ``in flight``, if the
     server's build or deletion was under way when the fault was injected. Any other problem is a violation: it shows a
-    failover that did not work. A duplicate is always one.
+    failover that did not work. A duplicate server is always a violation.
 
-    The metric ``boots again after`` is the time in seconds from the fault until a server that was requested after it
-    was seen active.
+    The metric ``boots again after`` is the time in seconds from the fault until a server that was requested after the
+    fault was seen active.
     """
 
     workload: str
@@ -96,7 +99,8 @@ class ServerChecker:
             booted = [identifier for identifier, at in servers.active_at.items() if at < healing.t]
             if not any(servers.requested(identifier) >= began + FAILOVER for identifier in booted):
                 violations.add("late", f"the fault lasted {healing.t - began:.0f} s")
-        # A planned operation is confirmed only when it has finished, and servers must boot throughout.
+        # A planned operation is confirmed only when it has finished. Servers must also boot during the operation, so
+        # count from the operation's start.
         since = began if self.strict else confirmed
         later = [at for identifier, at in servers.active_at.items() if servers.requested(identifier) > since]
         metrics = {
@@ -111,7 +115,7 @@ class ServerChecker:
 
 
 class _Problem(NamedTuple):
-    """What is wrong with a server, the *request* that went wrong, and the time at which that was seen to end."""
+    """A server's problem, the *request* that failed, and the time at which the end of that request was seen."""
 
     kind: str
     server_id: str
@@ -126,12 +130,12 @@ class _Servers:
         self._creates = {op.value: op for op in ops if op.f == CREATE}
         self._deletes = {op.value: op for op in ops if op.f == DELETE and op.outcome != FAIL}
         self.accepted = {op.result: op for op in self._creates.values() if op.outcome == OK}
-        self.seen: dict[str, Server] = {}
+        self.seen: dict[str, NovaServer] = {}
         self.active_at: dict[str, float] = {}
         self._failed_at: dict[str, float] = {}
         self._gone_at: dict[str, float] = {}
         for op in sorted(lists, key=lambda op: op.ended):
-            listed = {server.id: server for server in map(Server._make, op.result)}
+            listed = {server.id: server for server in map(NovaServer._make, op.result)}
             for identifier in self.seen.keys() & self._deletes.keys() - listed.keys():
                 self._gone_at.setdefault(identifier, op.ended)
             self.seen |= listed
@@ -146,7 +150,7 @@ class _Servers:
 
     def problems(self, listed: Op, allocations: Op) -> Iterator[_Problem]:
         """Yield the problems that the final reads *listed* and *allocations* show."""
-        present = {server.id: server for server in map(Server._make, listed.result)}
+        present = {server.id: server for server in map(NovaServer._make, listed.result)}
         for identifier in self.accepted.keys() - present.keys() - self._deletes.keys():
             yield _Problem("missing", identifier, self.accepted[identifier], self.active_at.get(identifier, math.inf))
         for identifier, server in present.items():

@@ -32,8 +32,9 @@ class SetChecker:
     The verdict is unknown unless the final reads cover every possible element on every node. The metric ``recovered``
     counts indeterminate adds that took effect.
 
-    A node that has diverged acknowledges adds until that is detected. Those are not lost if they are in the copy that
-    its rebuild has kept. The metric ``only in the kept copy`` counts them, and the message says so.
+    A node that has diverged acknowledges adds until the divergence is detected. These adds are not lost if they are in
+    the copy of the data that the node's rebuild has kept. The metric ``only in the kept copy`` counts these adds, and
+    the verdict's message mentions them.
 
     Violations:
         lost: Acknowledged, but missing from a final read.
@@ -113,7 +114,10 @@ class SetChecker:
         return conclude(self.name, violations, inconclusive, success_message, metrics)
 
     def _kept(self, history: History, adds: dict[int, Op]) -> set[int]:
-        """Return the elements that may be missing because a node diverged: in its copy, and added around that time."""
+        """Return the elements that may be missing because a node diverged.
+
+        These elements are in the node's kept copy, and were added around the time of the divergence.
+        """
         fault = history.mark(FAULT)
         injected = history.mark(INJECTED)
         if fault is None or injected is None:
@@ -125,7 +129,10 @@ class SetChecker:
     def _check_disagreements(
         self, adds: dict[int, Op], present: dict[int, list[Op]], absent: dict[int, list[Op]], violations: Violations
     ) -> list[int]:
-        """Of the elements that only some reads have, return those that a late add explains, and record the others."""
+        """Check the elements that only some reads have.
+
+        Return the elements that a late add explains, and record the other elements as violations.
+        """
         late = []
         for element, reads in present.items():
             if element in absent:

@@ -11,19 +11,22 @@ from quorate.lab.cluster.config import with_lab_settings
 from quorate.lab.networks import client_addresses
 
 
-class Entry(NamedTuple):
-    """A service in the catalog. Its *public* URL works in any container of the lab, and the *numeric* one anywhere."""
+class CatalogUrls(NamedTuple):
+    """A service in the catalog.
+
+    Its *public* URL works in any container of the lab, and its *numeric* URL works anywhere.
+    """
 
     type: str
     public: str
     numeric: str
 
 
-def entries(topology: Topology) -> list[Entry]:
+def entries(topology: Topology) -> list[CatalogUrls]:
     """Return the catalog of *topology*, starting with Keystone."""
     site = Site(with_lab_settings(topology))
     return [
-        Entry(
+        CatalogUrls(
             site.services[name].agent.catalog_type,
             urls["public"],
             _numeric(site, name) + site.services[name].agent.catalog_path,

@@ -42,7 +42,7 @@ class Endpoint(NamedTuple):
 
     @property
     def scheme(self) -> str:
-        """The scheme of its HTTP URLs."""
+        """The scheme of the endpoint's HTTP URLs."""
         return "https" if self.ca_file else "http"
 
     def target(self, default_port: int) -> tuple[str, int]:
@@ -51,12 +51,12 @@ class Endpoint(NamedTuple):
 
 
 class RpcHost(NamedTuple):
-    """A machine with oslo.messaging, and with the settings of a service that uses it.
+    """A machine with oslo.messaging, and with the settings of a service that uses oslo.messaging.
 
     Attributes:
-        address: Where a program on it may listen for the workload.
+        address: Where a program on this machine may listen for the workload.
         config: The file with those settings. The directory of that name plus ``.d`` is read too, if it exists.
-        run: Takes a command, ``stdin`` and ``timeout``, like ``Remote.run``. Its user can read the settings.
+        run: Takes a command, ``stdin`` and ``timeout``, like ``Remote.run``. The command's user can read the settings.
         reach: Returns how this host connects to a port on *address*.
     """
 
@@ -76,7 +76,7 @@ class ApiRole(StrEnum):
 
 
 @dataclass(frozen=True)
-class Login:
+class KeystoneLogin:
     """A Keystone user, its password and its project, in the form in which the Identity API takes them."""
 
     user: Mapping[str, object]
@@ -84,7 +84,7 @@ class Login:
     project: Mapping[str, object]
 
     @classmethod
-    def named(cls, user: str, password: str, project: str) -> Login:
+    def named(cls, user: str, password: str, project: str) -> KeystoneLogin:
         """Return the login of a *user* and a *project* in the default domain."""
         domain = {"id": "default"}
         return cls({"name": user, "domain": domain}, password, {"name": project, "domain": domain})

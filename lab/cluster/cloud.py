@@ -19,6 +19,7 @@ from quorate.lab.cluster.clients import DEMO_PROJECT, DEMO_USER
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.layout import HYPERVISOR
 from quorate.lib.errors import Failed
+from quorate.lib.system.deadline import Deadline
 
 if TYPE_CHECKING:
     from openstack.connection import Connection
@@ -104,12 +105,9 @@ def populate(cluster: ClusterUnderTest, progress: Progress) -> None:
             network = cloud.network.create_network(name=NETWORK)
             cloud.network.create_subnet(network_id=network.id, ip_version=4, cidr="10.0.0.0/22", is_dhcp_enabled=False)
     with progress.step("waiting for the hypervisor"), connection(cluster, admin=True) as cloud:
-        deadline = time.monotonic() + _HYPERVISOR_TIMEOUT
-        while not _has_hypervisor(cloud):
-            if time.monotonic() > deadline:
-                console = cluster.require_machines().console(HYPERVISOR, lines=10)
-                raise Failed(f"{HYPERVISOR} did not register. Its console ends with:\n{console}")
-            time.sleep(1)
+        if not any(_has_hypervisor(cloud) for _ in Deadline(time, _HYPERVISOR_TIMEOUT).polls(1)):
+            console = cluster.require_machines().console(HYPERVISOR, lines=10)
+            raise Failed(f"{HYPERVISOR} did not register. Its console ends with:\n{console}")
 
 
 def _has_hypervisor(cloud: Connection) -> bool:

@@ -22,7 +22,10 @@ options { directory "/var/cache/bind"; pid-file none; session-keyfile none; recu
 """
 _SETTINGS = Path(__file__).with_name("settings.yaml")
 _WORKERS = (("default", 1), ("keystone", 2), ("nova-api", 2))
-"""For a topology without the key ``workers``. Each node sees all processors of the host, although they share them."""
+"""The worker counts for a topology without the key ``workers``.
+
+Each node sees all processors of the host, although the nodes share those processors.
+"""
 
 
 def host_files(rendered: Rendered, host: str) -> tuple[File, ...]:

@@ -12,8 +12,8 @@ _TIMEOUT = 10.0
 
 
 @dataclass(frozen=True)
-class Decision:
-    """The *step* ``cut off`` or ``evict``, at the Unix time *at*. It is open until *node* is back."""
+class RemovalDecision:
+    """The *step* ``cut off`` or ``evict``, at the Unix time *at*. It stays open until *node* has recovered."""
 
     at: float
     step: str
@@ -23,12 +23,15 @@ class Decision:
     is_open: bool
 
 
-def decisions(cluster: ClusterUnderTest, node: str) -> list[Decision]:
-    """Return what the sentinel of *node* remembers. Raises Failed if it does not run, or does not say."""
+def decisions(cluster: ClusterUnderTest, node: str) -> list[RemovalDecision]:
+    """Return the decisions that the sentinel of *node* remembers.
+
+    Raises Failed if the sentinel does not report them.
+    """
     output = cluster.exec(node, ["quorate-sentinel", "status", "--json"], timeout=_TIMEOUT, check=False).out
     try:
         return [
-            Decision(
+            RemovalDecision(
                 at=float(entry["at"]),
                 step=str(entry["step"]),
                 node=str(entry["node"]),

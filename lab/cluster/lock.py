@@ -12,7 +12,10 @@ from quorate.lib.errors import Failed
 
 @contextmanager
 def locked(path: Path, busy: str) -> Iterator[None]:
-    """Hold a lock on the file *path*, creating its directory. If it is taken, raise Failed, beginning with *busy*."""
+    """Hold a lock on the file *path*, creating its directory.
+
+    If the lock is taken, raise Failed with a message that begins with *busy*.
+    """
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     with path.open("w") as file:
         try:

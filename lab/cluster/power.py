@@ -51,9 +51,9 @@ class DataDisk(Protocol):
 
 
 class Machines(Protocol):
-    """What only the host of the nodes can do. The Docker lab has this, and a real cluster does not.
+    """The operations that only the nodes' host can perform. A Docker lab offers them, and a real cluster does not.
 
-    A fault that uses it sets ``needs_machines``. The methods raise like those of :class:`Power`.
+    A fault that uses them sets ``needs_machines``. The methods raise like those of :class:`Power`.
     """
 
     def version(self) -> str:
@@ -81,21 +81,24 @@ class Machines(Protocol):
         """Return the disk of *service* on *node*. Check :meth:`missing_disk_reason` first."""
 
     def missing_disk_reason(self, node: str, service: Service | None = None) -> str:
-        """Return why *node* lacks the disk of *service*, or by default any of its disks. Empty if it does not."""
+        """Return why *node* lacks the disk of *service*, or by default any of its disks. Empty if the disk exists."""
 
     def hang_disk(self, node: str, service: Service, seconds: float) -> AbstractContextManager[None]:
         """Block all writes to the disk of *service* during the block.
 
-        That ends by itself after *seconds*, when *node* is powered off or fenced, and when this program dies.
+        The hang ends by itself after *seconds*, when *node* is powered off or fenced, and when this program dies.
         """
 
     def slow_disk(self, node: str, service: Service, writes: int, seconds: float) -> AbstractContextManager[None]:
-        """Allow only *writes* per second to the disk of *service* during the block. It ends like :meth:`hang_disk`."""
+        """Allow only *writes* per second to the disk of *service* during the block.
+
+        The limit ends like :meth:`hang_disk`.
+        """
 
     def hold(self, node: str, mechanism: Mechanism, seconds: float) -> AbstractContextManager[None]:
         """Cause the fault of *mechanism* on *node* during the block, and check that it took effect and is gone.
 
-        It ends by itself after *seconds*, and when this program dies. Raises NoEffect after the block.
+        The fault ends by itself after *seconds*, and when this program dies. Raises NoEffect after the block.
         """
 
     def missing_mechanism_reason(self, node: str, mechanism: Mechanism) -> str:

@@ -15,7 +15,7 @@ from quorate.lib.errors import Failed
 
 SITE = "site"
 CA_FILE = f"{SITE}/secrets/service-tls/ca.pem"
-"""Both are relative to the lab's directory."""
+"""The paths SITE and CA_FILE are relative to the lab's directory."""
 _DEMO_PASSWORD = "demo-password"
 _FENCING_SECRET = "fencing-secret"
 _AMQP_PASSWORD = "amqp-password"

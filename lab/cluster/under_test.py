@@ -1,4 +1,4 @@
-"""A cluster with everything else that faults, workloads and audits need. It does not depend on Docker."""
+"""A cluster, together with the services that faults, workloads and audits need. It does not depend on Docker."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from quorate.admin.workstation.cluster import Cluster
 from quorate.admin.workstation.nodeconfig.rabbitmq import AMQP_USER
 from quorate.cib.topology.model import NdbCommits, Topology
 from quorate.lab.cluster import lock
-from quorate.lab.cluster.clients import DEMO_PROJECT, DEMO_USER, ApiRole, Endpoint, Login, RpcHost
+from quorate.lab.cluster.clients import DEMO_PROJECT, DEMO_USER, ApiRole, Endpoint, KeystoneLogin, RpcHost
 from quorate.lab.cluster.power import Machines, Power
 from quorate.lab.cluster.secrets import Secrets
 from quorate.lab.networks import client_addresses
@@ -26,7 +26,8 @@ _SHOW_SERVERS = ["sh", "-c", "echo show stat | socat - /run/haproxy/admin.sock |
 class ClusterUnderTest(Cluster):
     """A :class:`Cluster` that can be broken and loaded with clients.
 
-    The defaults are those of a lab. :mod:`quorate.lab.drill.cluster` replaces them by what it finds on a real cluster.
+    The defaults are those of a lab. :mod:`quorate.lab.drill.cluster` replaces the defaults with the values that it
+    finds on a real cluster.
 
     Attributes:
         power: The nodes' power switches.
@@ -36,7 +37,7 @@ class ClusterUnderTest(Cluster):
     """
 
     disposable = True
-    """Whether the cluster exists only for tests, so that all of its data, accounts and firewall rules are ours."""
+    """Whether the cluster exists only for tests, which may then change all data, accounts and firewall rules."""
     prefix = ""
     """The beginning of the name of every database, queue and other object that a workload creates."""
 
@@ -61,12 +62,15 @@ class ClusterUnderTest(Cluster):
 
     @property
     def secrets(self) -> Secrets:
-        """The clients' passwords, and the values to redact. They are not cached, because a new lab has new ones."""
+        """The clients' passwords, and the values to redact.
+
+        The secrets are not cached, because a new lab has new secrets.
+        """
         return self._load_secrets()
 
     @property
     def ndb_commits(self) -> NdbCommits:
-        """How the services commit if the database is NDB."""
+        """The kind of commit that the services use if the database is NDB."""
         return self.topology.config.ndb_commits
 
     @property
@@ -81,11 +85,14 @@ class ClusterUnderTest(Cluster):
 
     @property
     def client_address(self) -> str:
-        """The floating address that users of the APIs connect to, or the first of several. Empty without one."""
+        """The floating address that users of the APIs connect to, or the first of several.
+
+        Empty if the cluster has no floating address.
+        """
         return next(iter(client_addresses(self.topology).values()), "")
 
     def writer(self) -> str:
-        """Return the node whose database server the proxies use. That is the first, unless one prefers another."""
+        """Return the node whose database server the proxies use. By default, the proxies use the first node."""
         for node in self.nodes:
             with suppress(Failed):
                 weights = self.exec(node, _SHOW_SERVERS, timeout=10, check=False).out
@@ -95,7 +102,10 @@ class ClusterUnderTest(Cluster):
         return self.nodes[0]
 
     def masked(self, text: str) -> str:
-        """Return *text* without the secrets that other agents put into a CIB or an exit reason. A lab has none."""
+        """Return *text* without the secrets that other agents put into a CIB or an exit reason.
+
+        A lab has no such secrets.
+        """
         return text
 
     def require_machines(self) -> Machines:
@@ -126,16 +136,19 @@ class ClusterUnderTest(Cluster):
         return [Endpoint.of(self, node) for node in self.nodes]
 
     def client_path(self, name: str) -> Sequence[Endpoint]:
-        """Return where to send the requests to *name* that need no certain node, unless the topology decides that."""
+        """Return the endpoints for requests to *name* that may go to any node.
+
+        The result is empty if the topology determines these endpoints, as it does in a lab.
+        """
         return ()
 
-    def api_login(self, role: ApiRole = ApiRole.USER) -> Login:
+    def api_login(self, role: ApiRole = ApiRole.USER) -> KeystoneLogin:
         """Return the Keystone login for *role*."""
         if role == ApiRole.ADMIN:
-            return Login.named("admin", self.secrets.admin_password, "admin")
+            return KeystoneLogin.named("admin", self.secrets.admin_password, "admin")
         if role == ApiRole.SERVICE:
-            return Login.named("nova", self.secrets.service_password("nova"), "service")
-        return Login.named(DEMO_USER, self.secrets.demo_password, DEMO_PROJECT)
+            return KeystoneLogin.named("nova", self.secrets.service_password("nova"), "service")
+        return KeystoneLogin.named(DEMO_USER, self.secrets.demo_password, DEMO_PROJECT)
 
     def amqp_login(self) -> tuple[str, str]:
         """Return the workloads' user in the broker, and its password."""
@@ -146,23 +159,27 @@ class ClusterUnderTest(Cluster):
         raise Unavailable(f"{self} has no machine for RPC clients")
 
     def process_owner(self, name: str) -> Owner | None:
-        """Return what tells the processes of *name* (a service, ``corosync`` or ``pacemaker``) from their namesakes.
+        """Return the criteria that distinguish the processes of *name* from other processes with the same command name.
 
-        A lab needs nothing, because its nodes run no other programs.
+        *name* is a service, ``corosync`` or ``pacemaker``. A lab needs no criteria, because its nodes run no other
+        programs.
         """
         return None
 
     def as_installed(self, target: Service) -> Service:
-        """Return *target* with the names and the account that its processes have here. A lab has Debian's."""
+        """Return *target* with the command names and the account that it has on this cluster.
+
+        A lab has Debian's defaults.
+        """
         return target
 
     def undo_timer(self, nodes: Sequence[str], script: str) -> AbstractContextManager[object]:
-        """Make *nodes* run the idempotent shell *script* if this program dies or loses them during the block.
+        """Make *nodes* run the idempotent shell *script* if this program dies or cannot reach them during the block.
 
-        A lab needs none, because it is recreated if it does not recover.
+        A lab needs no timer, because a lab is recreated if it does not recover.
         """
         return nullcontext()
 
     def clock(self, node: str) -> tuple[float, float]:
-        """Return the seconds by which the clock of *node* is ahead of this host's, and its time zone ahead of UTC."""
+        """Return the seconds by which the clock of *node* is ahead of ours, and by which its zone is ahead of UTC."""
         return 0.0, 0.0

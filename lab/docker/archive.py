@@ -18,24 +18,24 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True)
-class Accounts:
+class ImageAccounts:
     """The user and group ids of an image, by name."""
 
     users: Mapping[str, int]
     groups: Mapping[str, int]
 
 
-def parse_accounts(passwd: str, group: str) -> Accounts:
+def parse_accounts(passwd: str, group: str) -> ImageAccounts:
     """Parse the contents of ``/etc/passwd`` and ``/etc/group``."""
-    return Accounts(_ids(passwd), _ids(group))
+    return ImageAccounts(_ids(passwd), _ids(group))
 
 
-def read_accounts(container: Container) -> Accounts:
+def read_accounts(container: Container) -> ImageAccounts:
     """Read the accounts of *container*, which may be stopped."""
     return parse_accounts(get_file(container, "/etc/passwd").decode(), get_file(container, "/etc/group").decode())
 
 
-def pack(files: Iterable[File], accounts: Accounts) -> bytes:
+def pack(files: Iterable[File], accounts: ImageAccounts) -> bytes:
     """Return a tar archive of *files* with their owners and modes. It has no entries for parent directories."""
     packed = io.BytesIO()
     with tarfile.open(fileobj=packed, mode="w") as archive:
@@ -52,7 +52,7 @@ def pack(files: Iterable[File], accounts: Accounts) -> bytes:
     return packed.getvalue()
 
 
-def put_files(container: Container, files: Iterable[File], accounts: Accounts) -> None:
+def put_files(container: Container, files: Iterable[File], accounts: ImageAccounts) -> None:
     """Write *files* into *container*, which may be stopped."""
     copied = container.put_archive("/", pack(files, accounts))
     if not copied:

@@ -48,7 +48,7 @@ from quorate.lab.docker import (
     systemd,
 )
 from quorate.lab.docker.lab import Lab
-from quorate.lab.docker.state import Record
+from quorate.lab.docker.state import CreationRecord
 from quorate.lab.images import apt, layers, mysql_cluster
 from quorate.lab.layout import DNS, HYPERVISOR, Layout, read_topology
 from quorate.lab.power_devices import power_devices
@@ -104,7 +104,7 @@ def up(
                 state.save_topology(lab.name, topology_text)
                 return False
         progress.note("Creating the lab. With the default services, that takes about 5 min on two cores.")
-        record = Record(release, systemd=_use_systemd(lab, image, with_systemd, progress))
+        record = CreationRecord(release, systemd=_use_systemd(lab, image, with_systemd, progress))
         record = _create_machines(lab, record, image=image, layer=layer, topology_text=topology_text, progress=progress)
         _start_power_devices(lab)
         _deploy(lab, record, progress, bare=bare, may_rewrite=True)
@@ -170,7 +170,7 @@ def cib_xml(lab: Lab) -> str:
     return render_cib(build(deployed_topology(lab)))
 
 
-def _is_reusable(lab: Lab, record: Record | None, release: int, layer: str, bare: bool) -> bool:
+def _is_reusable(lab: Lab, record: CreationRecord | None, release: int, layer: str, bare: bool) -> bool:
     """Return whether the existing lab is complete and matches the current release, image and addresses."""
     if record is None or record.release != release or not (record.provisioned or bare):
         return False
@@ -191,7 +191,7 @@ def _is_reusable(lab: Lab, record: Record | None, release: int, layer: str, bare
 
 
 def _provisioned_for(lab: Lab) -> bool:
-    """Return whether every service of *lab* was already in the topology that it was provisioned with."""
+    """Return whether *lab* was provisioned with a topology that already had all of its present services."""
     try:
         before = read_topology(state.topology_file(lab.name))
     except Problem:
@@ -209,13 +209,13 @@ def _has_new_declaration(lab: Lab) -> bool:
 
 
 def _addresses(attributes: dict[str, dict[str, dict[str, dict[str, dict[str, str]]]]]) -> dict[str, str]:
-    """Return a container's static address in each network. These are also available while it is stopped."""
+    """Return a container's static address in each network. A stopped container also has these addresses."""
     endpoints = attributes["NetworkSettings"]["Networks"]
     return {network: (own.get("IPAMConfig") or {}).get("IPv4Address", "") for network, own in endpoints.items()}
 
 
 def _planned_addresses(layout: Layout) -> dict[str, dict[str, str]]:
-    """Return what :func:`_addresses` should find, by the container's name."""
+    """Return the addresses that :func:`_addresses` should find, by container name."""
     planned = {layout.container(name): {layout.network: address} for name, address in layout.hosts.items()}
     for network in layout.further_networks:
         for node, address in network.addresses.items():
@@ -224,8 +224,8 @@ def _planned_addresses(layout: Layout) -> dict[str, dict[str, str]]:
 
 
 def _create_machines(
-    lab: Lab, record: Record, *, image: str, layer: str, topology_text: str, progress: Progress
-) -> Record:
+    lab: Lab, record: CreationRecord, *, image: str, layer: str, topology_text: str, progress: Progress
+) -> CreationRecord:
     """Create and start the nodes and the fencing gateway, and wait until they have booted."""
     has_leftovers = bool(containers.of_lab(lab.client, lab.name) or containers.networks_of(lab.client, lab.name))
     try:
@@ -261,7 +261,7 @@ def _create_machines(
 def _check_conflicts(lab: Lab) -> None:
     """Raise Problem if the lab's name or subnet is in use. Changes nothing.
 
-    A stopped lab of another checkout counts as abandoned. A running one may still be in use.
+    A stopped lab of another checkout counts as abandoned. A running lab may still be in use.
     """
     owner = containers.state_of(lab.client, lab.name)
     if owner and Path(owner) != paths.state() and Path(owner).is_dir() and lab.running():
@@ -311,7 +311,10 @@ def gateway_files(secrets: Secrets, program: bytes) -> tuple[File, ...]:
 
 
 def _start_power_devices(lab: Lab) -> bool:
-    """Run the topology's BMCs and PDUs, and give the nodes their passwords. Return whether they were other devices."""
+    """Run the topology's BMCs and PDUs, and give the nodes their passwords.
+
+    Return whether the lab had different devices before.
+    """
     devices = power_devices(lab.topology, lab.layout)
     secret = lab.secrets.fencing_secret
     if devices:
@@ -369,12 +372,12 @@ def grant_aliases(lab: Lab, rendered: Rendered) -> None:
     server.kill("SIGHUP")
 
 
-def _deploy(lab: Lab, record: Record, progress: Progress, *, bare: bool, may_rewrite: bool) -> bool:
+def _deploy(lab: Lab, record: CreationRecord, progress: Progress, *, bare: bool, may_rewrite: bool) -> bool:
     """Deploy the lab's topology, and return whether that was done.
 
     Args:
         may_rewrite: If false, return False instead of rewriting the nodes' files. Creating a lab again is about as fast
-            as restarting its services in turn, and it leaves nothing behind.
+            as a rolling restart, and gives a clean lab.
     """
     topology = deployed_topology(lab)
     if lab.on_ndb:
@@ -384,7 +387,7 @@ def _deploy(lab: Lab, record: Record, progress: Progress, *, bare: bool, may_rew
         # No image has the packages of a declared service, or the fence agents.
         add_repository_hosts(lab, record.release)
     cluster = Cluster(topology, lab.remote, lab.name)
-    # A lab follows its checkout, also back to an earlier commit.
+    # A lab always runs the code of its checkout, even if that is an earlier commit.
     session = Session(cluster, lab.folder / SITE, progress, intent=Intent(downgrades=True))
     with session.locked():
         try:

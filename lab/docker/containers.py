@@ -110,10 +110,11 @@ def create_networks(client: docker.DockerClient, layout: Layout) -> None:
             layout.network_name(network),
             subnet=network.subnet,
             bridge=network.bridge,
-            # Otherwise Docker could put the default route here.
+            # Otherwise Docker could route the containers' default traffic through this network.
             internal=True,
-            # Before version 28, Docker numbers a container's interfaces in a random order at each start. With another
-            # prefix here, the service network is always eth0. The node's boot script renames the others.
+            # Before version 28, Docker numbers a container's interfaces in a random order at each start. Because the
+            # further networks have another interface prefix, the service network is always eth0. The node's boot script
+            # renames the other interfaces.
             options={"com.docker.network.container_iface_prefix": "unnamed"},
         )
 
@@ -202,7 +203,7 @@ def create_gateway(client: docker.DockerClient, layout: Layout, image: str, laye
         labels={engine.ROLE_LABEL: "gateway", IMAGE_TAG_LABEL: layer},
         init=True,
         mem_limit=GATEWAY_MEMORY,
-        # For scripts/outlet.sh. A client can keep the gateway in its ARP table after the node has returned.
+        # scripts/outlet.sh needs NET_ADMIN. A client can keep the gateway in its ARP table after the node has returned.
         cap_add=["NET_ADMIN"],
         sysctls={"net.ipv4.ip_forward": "1"},
         tmpfs={"/run": "mode=755,size=1m"},

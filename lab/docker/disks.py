@@ -155,7 +155,8 @@ class Disk:
     def require_own_file_system(self, descriptor: int) -> None:
         """Raise Failed unless the open *descriptor* is on this disk's image.
 
-        A shutdown or a freeze stops whichever file system it is given. Below an empty mount point, that is the host's.
+        A shutdown or a freeze stops whichever file system it is given. If the disk is not mounted, the mount point
+        belongs to the host's own file system.
         """
         device = os.fstat(descriptor).st_dev
         backing_file = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/loop/backing_file")
@@ -254,7 +255,10 @@ def attach(layout: Layout) -> None:
 
 
 def thaw_all(lab: str, nodes: tuple[str, ...]) -> None:
-    """Thaw the disks of *nodes*, in case the guard of a freeze was killed. Docker cannot kill a node before that."""
+    """Thaw the disks of *nodes*, in case the guard of a freeze was killed.
+
+    Docker cannot kill a node whose disk is frozen.
+    """
     for disk in disks_of(lab, nodes):
         disk.thaw()
 

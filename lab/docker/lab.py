@@ -84,7 +84,10 @@ class Lab(ClusterUnderTest):
         return (node for node in self.nodes if self._docker.state(node).status == RUNNING)
 
     def health_problems(self) -> tuple[str, ...]:
-        """Read the CIB only if the status shows no problem, because polling takes CPU time from a recovery."""
+        """Return the lab's health problems.
+
+        Read the CIB only if the status shows no problem, because polling takes CPU time from a recovery.
+        """
         try:
             status = self.health()
             listed = {instance.clone: 0 for instance in status.instances if instance.clone}

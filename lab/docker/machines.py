@@ -68,7 +68,10 @@ class DockerMachines:
     # -- Power --------------------------------------------------------------------------------------------------------
 
     def state(self, node: str) -> BootState:
-        """A container's start time identifies its boot. A missing container is off."""
+        """Return the state of *node*.
+
+        A container's start time identifies its boot, and a missing container counts as off.
+        """
         container = self._find(node)
         if container is None:
             return BootState(OFF, "")
@@ -76,7 +79,10 @@ class DockerMachines:
         return BootState(status, str(container.attrs["State"]["StartedAt"]))
 
     def off(self, node: str) -> None:
-        """Take the link down first, because the kernel would close the connections of the killed processes."""
+        """Cut the power.
+
+        Take the link down first. Otherwise the kernel would close the connections of the killed processes.
+        """
         if self.state(node).status == OFF:
             return
         container = self.container(node)
@@ -91,7 +97,7 @@ class DockerMachines:
                     raise Failed(f"cannot take down the link of node {node}")
                 container.kill()
             except (Failed, docker.errors.APIError):
-                # Fencing may have been faster.
+                # Fencing may have switched the node off already.
                 if self.state(node).status != OFF:
                     raise
             finally:
@@ -142,7 +148,10 @@ class DockerMachines:
         return bool(self.container(node).attrs["State"]["ExitCode"] != _KILLED)
 
     def cut_power(self, node: str) -> None:
-        """Stop the disks before killing the node. Killing it first would give the kernel seconds to write back."""
+        """Cut the power.
+
+        Stop the disks before killing the node, or the kernel would have seconds to write back its cache.
+        """
         own = disks.disks_of(self._layout.name, (node,))
         try:
             for disk in own:
@@ -202,7 +211,7 @@ class DockerMachines:
 
     def _set_outlet(self, node: str, state: str) -> None:
         if self.state(GATEWAY).status != RUNNING and state != fence_gateway.UNPLUGGED:
-            return  # it powers nothing on, and starts with normal outlets
+            return  # a stopped gateway powers no node on, and resets its outlets at its start
         arguments = [state, str(fence_gateway.OUTLETS), node, self._layout.address(node), str(_OUTLET_LIFETIME)]
         argv = ["sh", "-c", _OUTLET, "outlet", *arguments]
         result = docker_exec.run(self._client, self._layout.gateway_container, argv, timeout=30)

@@ -18,8 +18,8 @@ _CPU_TIMES = slice(11, 15)
 def cpu_ticks(container_ids: Collection[str]) -> int:
     """Return the clock ticks used so far outside these containers, Docker, the kernel and this process.
 
-    The time of a process that has ended counts with its parent. The exception is init, which also inherits the time of
-    the lab's containers, so the result can be too low.
+    The time of a process that has ended is added to its parent's time. The exception is init, which also inherits the
+    time of the lab's containers, so the result can be too low.
     """
     total = 0
     for process in Path("/proc").glob("[0-9]*"):

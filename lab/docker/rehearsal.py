@@ -26,7 +26,7 @@ _TAG = "tag:yaml.org,2002:"
 
 
 class Rehearsal:
-    """The lab *name*, which is to have the topology in the file *path* with *overlays*.
+    """The lab *name* as the target of a change. Its new topology is the file *path* with *overlays*.
 
     An empty *path* means the lab's present topology. Raises Problem if the lab lacks a machine for the topology.
 
@@ -68,18 +68,18 @@ class Rehearsal:
             bringup.add_repository_hosts(self._wanted, self._release)
 
     def grant_aliases(self, rendered: Rendered) -> None:
-        """Do what the administrator of the DNS server would do before a deployment with new aliases."""
+        """Let the lab's DNS server accept updates of new aliases, as its administrator would before a deployment."""
         if DNS in self._wanted.layout.servers:
             bringup.grant_aliases(self._wanted, rendered)
 
     def save_topology(self) -> None:
-        """Make the deployed topology the lab's own, which all other commands use."""
+        """Save the deployed topology as the lab's topology, which all other commands use."""
         if self._text:
             state.save_topology(self._wanted.name, self._text)
 
 
 def _as_yaml(root: Entry) -> str:
-    """Return one document that needs neither its base nor its overlays."""
+    """Return the merged topology *root* as one YAML document, which needs neither the base file nor the overlays."""
     return str(yaml.serialize(_yaml_node(root)))
 
 
@@ -93,5 +93,5 @@ def _yaml_node(entry: Entry) -> yaml.Node:
 
 
 def _string(text: str) -> yaml.Node:
-    # The versions of YAML disagree on what a number is.
+    # YAML 1.1 and 1.2 differ in which scalars are numbers.
     return yaml.ScalarNode(f"{_TAG}str", text, style=None if re.match("[A-Za-z/]", text) else '"')

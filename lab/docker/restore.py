@@ -15,27 +15,30 @@ from quorate.lab.cluster.users import ensure_amqp_user
 from quorate.lab.services import service
 from quorate.lab.workloads.queue import delete_old_queues
 from quorate.lib.errors import Failed, Unavailable
+from quorate.lib.system.deadline import Deadline
 
 _NEW_LAB_SETTLE_TIMEOUT = 60.0
 """Seconds for transient audit findings to clear in a newly created lab."""
 _DECISION_TIMEOUT = 40.0
-"""Seconds for the sentinels to see that a node is fully back. Until then, they would act on no other node."""
+"""Seconds for the sentinels to see that a node has recovered.
+
+Until then, the sentinels would not remove any other node.
+"""
 
 
 def forget_penalties(lab: ClusterUnderTest) -> None:
-    """End the sentinels' bans, and let the next fault count as a first one. Not every lab has sentinels."""
+    """End the sentinels' bans and clear their history, so that the next fault does not count as a repeated one.
+
+    A lab may have no sentinels.
+    """
     for node in lab.nodes:
         lab.exec(node, ["quorate-sentinel", "clear-history"], check=False)
 
 
 def wait_for_closed_decisions(lab: ClusterUnderTest, timeout: float = _DECISION_TIMEOUT) -> bool:
     """Wait until no sentinel shows an open decision. Return False if one still does after *timeout* seconds."""
-    deadline = time.monotonic() + timeout
-    while any(_has_open_decision(lab, node) for node in lab.nodes):
-        if time.monotonic() >= deadline:
-            return False
-        time.sleep(2)
-    return True
+    polls = Deadline(time, timeout).polls(2)
+    return any(not any(_has_open_decision(lab, node) for node in lab.nodes) for _ in polls)
 
 
 def _has_open_decision(lab: ClusterUnderTest, node: str) -> bool:
@@ -47,7 +50,7 @@ def _has_open_decision(lab: ClusterUnderTest, node: str) -> bool:
 
 
 def _recovery_problem(lab: ClusterUnderTest) -> str:
-    """Clean up failures and wait for *lab* to serve. Return why it does not, or an empty string."""
+    """Clean up failures and wait for *lab* to serve. Return why the lab does not serve, or an empty string."""
     try:
         forget_penalties(lab)
         lab.cleanup()
@@ -126,5 +129,5 @@ class LabRestorer:
             raise Failed(f"{self._lab} is not healthy: {reason}")
         with self._progress.step(f"recreating the lab: {reason}"):
             self._recreate()
-            # Findings in a new lab come from the environment, so recreating it again would not help.
+            # A finding in a new lab is caused by the environment, so recreating the lab again would not help.
             self._baseline_findings = frozenset(findings(self._lab, timeout=_NEW_LAB_SETTLE_TIMEOUT))

@@ -27,7 +27,11 @@ from quorate.lab.services import client_port, service
 from quorate.lib.cluster.parallel import call_each
 
 NAMES = ("hv1", "hv2", "hv54")
-"""The proxy hashes the host name. With HAProxy 2.6 and 3.0, each of these prefers another of three."""
+"""The names of the hosts.
+
+The proxy chooses a broker by hashing the host name. With HAProxy 2.6 and 3.0, each of these names prefers a different
+broker.
+"""
 ROLE = "client"
 _OSLO_CONFIG = "/etc/quorate/rpc.conf"
 _LIFETIME = "4h"
@@ -41,7 +45,7 @@ def running(
     """Yield the hosts, and remove them afterwards.
 
     Args:
-        stock: Use oslo.messaging's default settings. A lab with another agent for RabbitMQ always does.
+        stock: Use oslo.messaging's default settings. A lab with another agent for RabbitMQ always uses the defaults.
     """
     containers = {name: layout.container(f"stock-{name}" if stock else name) for name in NAMES}
     stock = stock or not any(declared.name == "rabbitmq" for declared in lab.topology.services)
@@ -103,7 +107,7 @@ def _start(
             labels={engine.LAB_LABEL: layout.name, engine.ROLE_LABEL: ROLE, engine.NODE_LABEL: container_name},
             init=True,
         )
-        archive.put_files(container, files, archive.Accounts({"root": 0}, {"root": 0}))
+        archive.put_files(container, files, archive.ImageAccounts({"root": 0}, {"root": 0}))
         container.start()
         container.reload()
     address = container.attrs["NetworkSettings"]["Networks"][layout.network]["IPAddress"]

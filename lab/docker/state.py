@@ -8,6 +8,7 @@ from contextlib import AbstractContextManager
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
+from quorate.cib.formats.files import write_atomically
 from quorate.lab.cluster import lock
 from quorate.lab.layout import state_dir
 
@@ -16,7 +17,7 @@ _TOPOLOGY = "topology.yaml"
 
 
 @dataclass(frozen=True)
-class Record:
+class CreationRecord:
     """The progress of a lab's creation: Debian *release*, ids of its *containers*, and whether it is provisioned.
 
     *systemd* is whether the nodes boot systemd.
@@ -28,16 +29,16 @@ class Record:
     systemd: bool = True
 
 
-def read(name: str) -> Record | None:
+def read(name: str) -> CreationRecord | None:
     """Return the record of lab *name*, or None if it is missing or unreadable."""
     try:
         data = json.loads((state_dir(name) / _FILE).read_text(encoding="utf-8"))
-        return Record(**{**data, "containers": tuple(data["containers"])})
+        return CreationRecord(**{**data, "containers": tuple(data["containers"])})
     except (OSError, ValueError, TypeError, KeyError):
         return None
 
 
-def write(name: str, record: Record) -> None:
+def write(name: str, record: CreationRecord) -> None:
     """Save the record of lab *name* atomically."""
     _write(state_dir(name) / _FILE, json.dumps(asdict(record), indent=1))
 
@@ -73,6 +74,4 @@ def exclusive_lock(name: str) -> AbstractContextManager[None]:
 
 def _write(path: Path, text: str) -> None:
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    temporary = path.with_name(path.name + ".new")
-    temporary.write_text(text, encoding="utf-8")
-    temporary.replace(path)
+    write_atomically(path, text)

@@ -10,6 +10,7 @@ import docker.errors
 
 from quorate.lab.docker import exec as remote
 from quorate.lib.errors import Failed
+from quorate.lib.system.deadline import Deadline
 
 if TYPE_CHECKING:
     from docker.models.containers import Container
@@ -45,13 +46,13 @@ def container_options() -> dict[str, Any]:
 
 def wait_booted(client: docker.DockerClient, container: Container, timeout: float = BOOT_TIMEOUT) -> None:
     """Wait for ``basic.target``. Raises Failed, quoting the console, on exit or after *timeout* seconds."""
-    deadline = time.monotonic() + timeout
     argv = ["systemctl", "--quiet", "is-active", "basic.target"]
     try:
-        while remote.run(client, str(container.name), argv, timeout=timeout).rc:
-            if time.monotonic() > deadline:
-                raise Failed(f"basic.target was not reached within {timeout:.0f} s")
-            time.sleep(_POLL_INTERVAL)
+        for _ in Deadline(time, timeout).polls(_POLL_INTERVAL):
+            if remote.run(client, str(container.name), argv, timeout=timeout).rc == 0:
+                break
+        else:
+            raise Failed(f"basic.target was not reached within {timeout:.0f} s")
     except Failed as failure:
         console = " ".join(container.logs(tail=3).decode("utf-8", "replace").split())
         raise Failed(f"systemd did not boot: {console or failure}") from failure

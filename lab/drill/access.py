@@ -18,11 +18,12 @@ from typing import TYPE_CHECKING
 
 import yaml
 
-from quorate.lab.cluster.clients import Endpoint, Login
+from quorate.lab.cluster.clients import Endpoint, KeystoneLogin
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.cluster.remote import Unreachable
 from quorate.lib.cluster.ssh import SshRemote
 from quorate.lib.errors import Failed, Problem
+from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
 
 if TYPE_CHECKING:
@@ -33,7 +34,10 @@ _FORWARD_TIMEOUT = 30.0
 
 
 class NamedRemote:
-    """Takes Pacemaker's node names. It reaches only the hosts of *ssh*, and raises Problem if two have one name."""
+    """Runs commands on a node by its Pacemaker name.
+
+    It reaches only the hosts of *ssh*, and raises Problem if two hosts have the same node name.
+    """
 
     def __init__(self, ssh: SshRemote) -> None:
         self._ssh = ssh
@@ -57,7 +61,10 @@ class NamedRemote:
         return self._ssh.run(self._hosts.get(node, node), argv, timeout=timeout, stdin=stdin, user=user)
 
     def reach(self, endpoint: Endpoint, through: Sequence[str]) -> list[Endpoint]:
-        """Return *endpoint* if this host can connect to it, and otherwise a forwarding *through* each of the nodes."""
+        """Return *endpoint* if this host can connect to it.
+
+        Otherwise return one ssh forwarding for each node in *through*.
+        """
         if endpoint.address not in _LOOPBACK and _accepts(endpoint.address, endpoint.port):
             return [endpoint]
         forwardings = []
@@ -84,11 +91,8 @@ class NamedRemote:
                 process = start()
 
         threading.Thread(target=keep_open, args=(start(),), daemon=True, name="ssh-forward").start()
-        deadline = time.monotonic() + _FORWARD_TIMEOUT
-        while not _accepts(_LOOPBACK[0], local):
-            if time.monotonic() > deadline:
-                raise Failed(f"ssh cannot forward to {host}:{port} through {node}: allow TCP forwarding in its sshd")
-            time.sleep(0.1)
+        if not any(_accepts(_LOOPBACK[0], local) for _ in Deadline(time, _FORWARD_TIMEOUT).polls(0.1)):
+            raise Failed(f"ssh cannot forward to {host}:{port} through {node}: allow TCP forwarding in its sshd")
         self._forwards[node, host, port] = local
         return local
 
@@ -112,7 +116,7 @@ def _accepts(host: str, port: int) -> bool:
 class Cloud:
     """An entry of ``clouds.yaml``. *urls* has its ``auth_url`` and its endpoint overrides, by catalog type."""
 
-    login: Login
+    login: KeystoneLogin
     urls: Mapping[str, str]
     ca_file: str = ""
     region: str = ""
@@ -137,11 +141,11 @@ def read_cloud(path: Path, name: str | None) -> Cloud:
         raise Problem(f"{path}: choose one of its clouds with --cloud: {', '.join(names)}")
     place = f"{path} and {secure}: cloud {chosen}" if chosen in secure_names else f"{path}: cloud {chosen}"
     try:
-        # With the environment, OS_CLIENT_CONFIG_FILE would override *path*.
+        # If openstacksdk read the environment, OS_CLIENT_CONFIG_FILE would override *path*.
         config = loader.OpenStackConfig(config_files=[str(path)], secure_files=[secure], load_envvars=False)
         return _cloud_of(config.get_one(chosen), place)
     except (SDKException, ClientException, TypeError) as error:
-        # A mapping that the message quotes could hold a password.
+        # The error message could quote a mapping that contains a password.
         raise Problem(f"{place}: openstacksdk refuses it: {str(error).partition('{')[0].rstrip(': ')}") from None
     except (AttributeError, LookupError, ValueError):
         raise Problem(f"{place}: openstacksdk refuses it: a value has the wrong type, or a stray brace") from None
@@ -161,14 +165,17 @@ def _cloud_names(path: Path) -> list[str]:
 
 
 def _cloud_of(region: CloudRegion, place: str) -> Cloud:
-    """Raises Problem, which begins with *place*, for settings that the drill's clients cannot follow."""
+    """Return the cloud's settings.
+
+    Raises Problem, prefixed with *place*, for settings that the drill does not support.
+    """
     auth = {key: str(value) for key, value in region.config["auth"].items()}
     needs = "the drill needs a login with a password and a project"
     if region.config["auth_type"] not in ("password", "v3password"):
         raise Problem(f"{place}: auth_type is {region.config['auth_type']}; {needs}")
     try:
         user, project = _reference(auth, "user", "username"), _reference(auth, "project", "project_name")
-        login = Login(user, auth["password"], project)
+        login = KeystoneLogin(user, auth["password"], project)
     except KeyError as error:
         raise Problem(f"{place}: {error} is missing; {needs}") from None
     overrides = (re.fullmatch(r"(.+)_endpoint(_override)?", key) for key in region.config)

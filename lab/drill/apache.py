@@ -71,8 +71,8 @@ def hosted_agents(config: Config) -> list[type[Agent]]:
 def with_processes(target: Service, agent: type[Agent], config: Config) -> Service:
     """Return *target*, which *agent* declares, with the processes that it has in Apache.
 
-    Beside other applications, these are only its daemon processes, if their account or display-name tells them apart.
-    Otherwise they are all processes of Apache.
+    If Apache also serves other applications, select only the service's daemon processes, provided that they have their
+    own account or display-name. Otherwise select all processes of Apache.
     """
     whole_server = replace(target, commands=_PROGRAMS, user="", argument="")
     mounts = _mounts_of(agent, config)

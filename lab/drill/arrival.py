@@ -1,7 +1,7 @@
 """Prove that the requests to a URL arrive at this cluster, without sending a password or creating anything.
 
-An address proves nothing, because two sites may use the same private network. Neither do ids or tokens, which a copy
-of a cloud shares with the original. So a node must see something that is unique to this run.
+An address is no proof, because two sites may use the same private network. Ids and tokens are no proof either, because
+a copy of a cloud shares its ids and tokens with the original. So a node must see something that is unique to this run.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ def _logs_request(cluster: ClusterUnderTest, endpoint: Endpoint) -> bool:
     marker = secrets.token_hex(16)
     Http(endpoint.port).request(endpoint, "GET", f"/root/?{cluster.prefix}{marker}", _TIMEOUT)
     deadline = time.monotonic() + LOG_DELAY
-    # sudo logs this command, so the pattern must not match itself.
+    # sudo logs this command, so the search pattern must not match the command's own log line.
     argv = ["sh", "-c", read_script(__name__, "search_logs.sh"), "sh", f"[{marker[0]}]{marker[1:]}"]
     nodes = cluster.running()
     while True:

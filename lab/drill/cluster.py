@@ -22,13 +22,13 @@ from quorate.cib.query.cluster import read_cib
 from quorate.cib.topology.model import NdbCommits
 from quorate.lab import paths
 from quorate.lab.cluster import database
-from quorate.lab.cluster.clients import ApiRole, Endpoint, Login, RpcHost
+from quorate.lab.cluster.clients import ApiRole, Endpoint, KeystoneLogin, RpcHost
 from quorate.lab.cluster.secrets import Secrets
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.drill import apache, arrival, discovery, hosts, review, settings
 from quorate.lab.drill.access import Cloud, NamedRemote, addresses_of
-from quorate.lab.drill.discovery import Client
-from quorate.lab.drill.settings import Proxy, Setting
+from quorate.lab.drill.discovery import ClientSettings
+from quorate.lab.drill.settings import Proxy, ServiceSetting
 from quorate.lab.drill.undo import FencingPower, UndoTimer
 from quorate.lab.report.model import PLACEMENT, Weakness
 from quorate.lab.services import Owner, Service, client_port
@@ -45,7 +45,7 @@ from quorate.lib.untrusted import decode_json, printable
 
 _CATALOG = {"catalog": [{"type": str, "endpoints": [{"url": str, "interface": str, "region": (str, type(None))}]}]}
 DATABASES = ("galera", "ndb-sql")
-# It does not matter which proxy has chosen the server. Health checks select no database, or use the Unix socket.
+# Count the sessions through any proxy. This excludes health checks, which select no database or use the Unix socket.
 _SESSIONS = """SELECT COUNT(IF(time < 30, 1, NULL)), COUNT(*) FROM information_schema.processlist
 WHERE db IS NOT NULL AND host LIKE '%:%';"""
 
@@ -149,28 +149,34 @@ class RealCluster(ClusterUnderTest):
         )
 
     @cached_property
-    def clients(self) -> list[Client]:
+    def clients(self) -> list[ClientSettings]:
         """The OpenStack services' settings for the database and the brokers."""
         return [
             client for node, files in self._files.items() for client in discovery.clients_on(node, files, self.services)
         ]
 
     @cached_property
-    def _settings(self) -> dict[str, list[Setting]]:
+    def _settings(self) -> dict[str, list[ServiceSetting]]:
         configs = discovery.config_files(self.view)
         return {node: settings.effective(files, configs) for node, files in self._files.items()}
 
     @property
     def ndb_commits(self) -> NdbCommits:
-        """The weaker kind if any service uses it, so that the drill shows what that service can lose."""
+        """Replicated commits if any service uses them, or else durable commits.
+
+        Replicated commits are less durable, and the drill must show which writes they can lose.
+        """
         values = (setting.value for own in self._settings.values() for setting in own)
         if any("plugin=quorate_ndb_replicated" in value for value in values):
             return NdbCommits.REPLICATED
         return NdbCommits.DURABLE
 
     @cached_property
-    def _cells(self) -> list[Setting]:
-        """The URLs in Nova's cell mappings, which its APIs use in place of those in its files."""
+    def _cells(self) -> list[ServiceSetting]:
+        """The URLs in Nova's cell mappings.
+
+        Nova's APIs use these URLs instead of the URLs in Nova's configuration files.
+        """
         urls = [
             setting.value
             for own in self._settings.values()
@@ -186,7 +192,7 @@ class RealCluster(ClusterUnderTest):
         # Nova may be configured without having a schema on this cluster.
         rows = self.exec(self.node_with(server), database.CLIENT, stdin=query, check=False).out.splitlines()
         return [
-            Setting("nova", f"Nova's cell {cell}", column, url)
+            ServiceSetting("nova", f"Nova's cell {cell}", column, url)
             for cell, *values in (row.split("\t") for row in rows)
             for column, url in zip(columns, values, strict=False)
         ]
@@ -213,20 +219,20 @@ class RealCluster(ClusterUnderTest):
         floating = {*self.floating_addresses.values(), *discovery.aliases(self.view)}
         return hosts.Hosts(addresses, call_each(resolve, files), floating)
 
-    def bypasses_proxy(self, client: Client) -> bool:
+    def bypasses_proxy(self, client: ClientSettings) -> bool:
         """Return whether *client* connects straight to a broker."""
         return review.bypasses_proxy(client, self.proxies.get(client.node, []), self._hosts)
 
     @cached_property
-    def broker_client(self) -> Client:
-        """The service that the AMQP workloads imitate: the one that is least able to fail over."""
+    def broker_client(self) -> ClientSettings:
+        """The service that the AMQP workloads imitate. It is the service whose settings are least able to fail over."""
         users = [client for client in self.clients if client.brokers]
         if users:
             return min(
                 users, key=lambda client: (not self.bypasses_proxy(client), len(client.brokers), client.quorum_queues)
             )
         brokers = tuple((self.address(node), 5672) for node in self.nodes)
-        return Client("", "", brokers=brokers, quorum_queues=not self._is_mirrored("/"))
+        return ClientSettings("", "", brokers=brokers, quorum_queues=not self._is_mirrored("/"))
 
     def node_with(self, name: str) -> str:
         """Return a node on which the service *name* works according to Pacemaker, or else any running node."""
@@ -246,7 +252,7 @@ class RealCluster(ClusterUnderTest):
         return min(addresses_of(host).intersection(floating) if host else (), default=next(iter(floating), ""))
 
     def writer(self) -> str:
-        """The active database server is the one with the most sessions in use."""
+        """Return the node of the active database server, which is the server with the most sessions in use."""
         if not self.services.keys() & DATABASES:
             return self.nodes[0]
         return max(self.nodes, key=self._sessions)
@@ -288,12 +294,12 @@ class RealCluster(ClusterUnderTest):
         return bundle.mask(text, self.secrets.values())
 
     def diagnostics(self) -> str:
-        """The logs of a real cluster are full of older errors, which would hide the message."""
+        """Return no log excerpt. The logs of a real cluster are full of older errors, which would hide the message."""
         return ""
 
     @cached_property
     def _catalog(self) -> list[CatalogEndpoint]:
-        """The endpoints in the cloud's region. Those of ``clouds.yaml`` come first."""
+        """The endpoints in the cloud's region. The endpoints from ``clouds.yaml`` come first."""
         if self.cloud is None:
             return []
         try:
@@ -325,8 +331,11 @@ class RealCluster(ClusterUnderTest):
 
     @cached_property
     def foreign_cloud(self) -> str:
-        """Why the API clients must not be used, or an empty string if their URLs lead here. Raises Failed."""
-        # Keystone comes first, because reading Nova's URL sends it the password.
+        """Why the API clients must not be used, or an empty string if their URLs lead to this cluster.
+
+        Raises Failed.
+        """
+        # Check Keystone first, because looking up Nova's URL sends the password to Keystone.
         for name in ("keystone", "nova-api", "dashboard"):
             if self.url(name) and not self._reaches_this_cluster(self.endpoints(name)[0]):
                 return (
@@ -338,7 +347,7 @@ class RealCluster(ClusterUnderTest):
 
     def _reaches_this_cluster(self, endpoint: Endpoint) -> bool:
         if endpoint.forwarded:
-            # A node makes this connection, so the address means what it means in the cluster.
+            # A node makes this connection, so resolve the address on a node.
             addresses = self._resolved_by_node(endpoint.address)
             own = set(self._hosts.floating).union(*self._hosts.addresses.values())
             if addresses <= own:
@@ -350,7 +359,7 @@ class RealCluster(ClusterUnderTest):
 
     @cached_property
     def stranded_resources(self) -> dict[str, str]:
-        """Why each resource that could not leave its node has nowhere else to run. Raises Failed."""
+        """For each resource that cannot move to another node, the reason. Raises Failed."""
         node = self.any_node()
         return stranded.find(lambda argv: self.exec(node, argv, timeout=310, check=False), 300)
 
@@ -366,10 +375,10 @@ class RealCluster(ClusterUnderTest):
             message = f"{cause}. Next step: {stranded.ADVICE.format(resource=resource)}."
             weaknesses.append(Weakness("nowhere-else-to-run", PLACEMENT, message))
         cells = [
-            Client(cell.path, node, brokers=discovery.servers_in(cell.value, 5672))
+            ClientSettings(cell.path, node, brokers=discovery.servers_in(cell.value, 5672))
             for cell in self._cells
             for node in self.nodes
-            # Nova fills in a template from its files.
+            # Nova fills in a URL template from its configuration files.
             if cell.value.startswith("rabbit://") and "{hostname" not in cell.value
         ]
         weaknesses += [
@@ -416,7 +425,10 @@ class RealCluster(ClusterUnderTest):
         return dict(self._clones)
 
     def health_problems(self) -> tuple[str, ...]:
-        """Also report what Pacemaker would not recover, but not what the operator has disabled."""
+        """Return the health problems.
+
+        Include the problems that Pacemaker would not recover, but not disabled resources.
+        """
         try:
             status = self.health()
         except Failed as failure:
@@ -431,7 +443,10 @@ class RealCluster(ClusterUnderTest):
         )
 
     def connection_problems(self, services: Sequence[Service]) -> tuple[str, ...]:
-        """Compare the listening sockets with those at the first call. The workstation may not reach them."""
+        """Compare the nodes' listening sockets with the sockets that were listening at the first call.
+
+        This opens no connection, because the workstation may be unable to reach the ports.
+        """
         ports = {str(client_port(service.port, tls)): service.name for service in services for tls in ("", "tls")}
 
         def problems(node: str) -> list[str]:
@@ -473,7 +488,7 @@ class RealCluster(ClusterUnderTest):
         elif name == "rabbitmq":
             client = self.broker_client
             ca_file = self._ca(client.node, client.broker_ca)
-            # The queue workloads compare the brokers, so they need those behind a node's proxy.
+            # The queue workloads compare the brokers, so they need the addresses of the brokers behind a node's proxy.
             proxies = self.proxies.get(client.node, [])
             behind = [
                 server
@@ -499,7 +514,7 @@ class RealCluster(ClusterUnderTest):
             )
 
     def client_path(self, name: str) -> Sequence[Endpoint]:
-        """SQL clients connect as the services on each node do, usually through HAProxy."""
+        """Return the clients' path. SQL clients connect like the services on each node, usually through HAProxy."""
         path: dict[str, list[Endpoint]] = {}
         for client in self.clients if name in DATABASES else ():
             if client.database and client.node not in path:
@@ -517,19 +532,25 @@ class RealCluster(ClusterUnderTest):
         copy.write_text(self.exec(node, ["sed", "-n", "/BEGIN CERTIFICATE/,/END CERTIFICATE/p", "--", path]).out)
         return str(copy)
 
-    def api_login(self, role: ApiRole = ApiRole.USER) -> Login:
-        """A user may validate and revoke its own tokens, so one login is enough."""
+    def api_login(self, role: ApiRole = ApiRole.USER) -> KeystoneLogin:
+        """Return the same login for every role.
+
+        A user may validate and revoke its own tokens, so one login is enough.
+        """
         assert self.cloud, "without a cloud, no HTTP workload is selected"
         return self.cloud.login
 
     @cached_property
     def rpc_projects(self) -> dict[str, str]:
-        """The machines for the RPC workload, each with the project whose account and settings it uses there."""
+        """The machines for the RPC workload.
+
+        Each maps to the project whose account and settings the workload uses on that machine.
+        """
         if self.hypervisors:
             return dict.fromkeys(self.hypervisors.nodes, "nova")
         # Glance only sends notifications.
         usable = [client for client in self.clients if client.brokers and client.project != "glance"]
-        # The last one for a node counts, which is the least able to fail over.
+        # The last client of each node wins. After the sort, that is the client that is least able to fail over.
         return {client.node: client.project for client in sorted(usable, key=self.bypasses_proxy)}
 
     def rpc_hosts(self, *, stock: bool = False) -> AbstractContextManager[Sequence[RpcHost]]:
@@ -566,7 +587,10 @@ class RealCluster(ClusterUnderTest):
         return [names.get(str(number), str(number)) for number in range(1, 256)]
 
     def clock(self, node: str) -> tuple[float, float]:
-        """Measure once, keeping the fastest of three exchanges. A node that does not answer counts as exact."""
+        """Measure the node's clock offset once, using the fastest of three exchanges.
+
+        The offset of a node that does not answer is taken to be zero.
+        """
         if node not in self._clocks:
             with suppress(Failed, ValueError):
                 fastest = min((self._read_clock(node) for _ in range(3)), key=lambda reading: reading.round_trip)

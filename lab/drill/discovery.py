@@ -61,7 +61,10 @@ def _agent_of(primitive: Primitive) -> type[Agent]:
 
 
 def process_owner(cib: CibView, name: str) -> Owner:
-    """Return what marks the processes of *name*: a key of :func:`service_clones`, ``corosync`` or ``pacemaker``."""
+    """Return how to recognise the processes of *name*.
+
+    *name* is a key of :func:`service_clones`, ``corosync`` or ``pacemaker``.
+    """
     if name in ("corosync", "pacemaker"):
         return Owner(units=(f"{name}.service",))
     primitive = _primitive_of(cib, name)
@@ -98,7 +101,10 @@ def votes(cmap: str, nodes: int) -> list[int]:
 
 
 def service_clones(cib: CibView) -> dict[str, str]:
-    """Map each known service to its clone. The agent decides or, if it is a generic one, the resource's id."""
+    """Map each known service to its clone.
+
+    The resource's agent identifies the service. For a generic agent, the resource's id identifies the service.
+    """
     clones: dict[str, str] = {}
     for primitive in cib.services:
         clone = cib.clone_of(primitive.id)
@@ -160,7 +166,7 @@ def topology_of(cib: CibView, cmap: str) -> Topology:
         if not is_plain_name(name):
             raise Failed(f"the CIB has a node or a resource with the invalid name {name[:80]!r}")
     addresses = dict(re.findall(r"^runtime\.members\.(\d+)\.ip \(str\) = r\(\d+\) ip\(([\w.:]+)\)", cmap, re.MULTILINE))
-    # Only on IPv4, because these addresses go into the rules for iptables.
+    # Use only IPv4 addresses, because they go into the rules for iptables.
     second_link = dict(
         re.findall(r"^runtime\.members\.(\d+)\.ip \(str\) = r\(0\) \S+ r\(1\) ip\(([\d.]+)\)", cmap, re.MULTILINE)
     )
@@ -204,9 +210,9 @@ def resources_in_apache(cib: CibView, topology: Topology) -> list[Service]:
 
 
 def guests_of_apache(cib: CibView, topology: Topology, hosted: Collection[type[Agent]]) -> list[Service]:
-    """Return those of the *hosted* services that have no resource but another provider's for the whole Apache.
+    """Return the *hosted* services that have no resource of their own, but run in an Apache with a third-party agent.
 
-    Each has the id and the clone of that Apache.
+    Each service has the id and the clone of that Apache.
     """
     with_resource = {_service_of(primitive) for primitive in cib.services}
     guests = [agent for agent in hosted if agent.name not in with_resource]
@@ -217,7 +223,7 @@ def guests_of_apache(cib: CibView, topology: Topology, hosted: Collection[type[A
 
 
 @dataclass(frozen=True)
-class Client:
+class ClientSettings:
     """How the OpenStack *project* on *node* reaches the database and the brokers. It holds no password.
 
     A CA is a path on the node, ``system`` for TLS with the system's CAs, or empty without TLS.
@@ -233,7 +239,7 @@ class Client:
     quorum_queues: bool = False
 
 
-def clients_on(node: str, files: Mapping[str, str], services: Collection[str]) -> Iterator[Client]:
+def clients_on(node: str, files: Mapping[str, str], services: Collection[str]) -> Iterator[ClientSettings]:
     """Read the *files* of *node*, by path. If Pacemaker manages OpenStack *services*, other projects are ignored."""
     managed = {name.partition("-")[0] for name in services}.intersection(_PROJECTS)
     for project in sorted(managed or _PROJECTS):
@@ -245,7 +251,7 @@ def clients_on(node: str, files: Mapping[str, str], services: Collection[str]) -
         databases = servers_in(connection, 3306) if connection.startswith("mysql") else ()
         if databases or url:
             tls = boolean(options.get("[oslo_messaging_rabbit] ssl"))
-            yield Client(
+            yield ClientSettings(
                 project=project,
                 node=node,
                 database=next(iter(databases), None),

@@ -14,7 +14,7 @@ from quorate.lib.scripts import read_script
 from quorate.lib.untrusted import decode_json
 
 FILES = ("/etc/hosts", "/etc/keepalived")
-"""What this module needs among a node's files."""
+"""The files that this module needs from each node."""
 ELSEWHERE = ""
 """Stands for a destination that is not one node: a floating address, or a machine outside the cluster."""
 
@@ -34,7 +34,10 @@ class Hosts:
     floating: Collection[str] = ()
 
     def destinations(self, client: str, hosts: Iterable[str]) -> set[str]:
-        """Return the nodes, or ELSEWHERE, that the node *client* reaches at *hosts*. An unknown name leads nowhere."""
+        """Return the nodes, or ELSEWHERE, that the node *client* reaches at *hosts*.
+
+        An unknown name reaches no node.
+        """
         nodes = set()
         for host in hosts:
             if host in self.floating:

@@ -16,13 +16,13 @@ from quorate.lab.cluster import health, iptables
 from quorate.lab.drill import undo
 from quorate.lab.drill.cluster import RealCluster
 from quorate.lab.healing import healed_by
-from quorate.lab.workloads.nova_api import NovaApi
+from quorate.lab.workloads.nova_api import NovaApiWorkload
 from quorate.lab.workloads.rpc import PROCESS_NAME
 from quorate.lib.errors import Failed, with_notes
 
 _UNDO_FAULTS = f"""set -e; set -- {undo.DIRECTORY}/*; ({undo.FIRE}); rm -rf {undo.DIRECTORY}
 {iptables.REMOVE}"""
-# The RPC servers of a killed run would declare their queues again. At this signal, they delete them and exit.
+# The RPC servers of a killed run would declare their queues again. This signal makes them delete the queues and exit.
 _END_RPC_SERVERS = f"""pkill -USR1 -x {PROCESS_NAME} || exit 0
 timeout 30 sh -c 'while pgrep -x {PROCESS_NAME}; do sleep 0.5; done' >/dev/null || pkill -KILL -x {PROCESS_NAME}"""
 
@@ -30,7 +30,7 @@ timeout 30 sh -c 'while pgrep -x {PROCESS_NAME}; do sleep 0.5; done' >/dev/null 
 def require_healthy(cluster: RealCluster, timeout: float) -> None:
     """Raise Failed unless *cluster* can lose a node now. Each of the three checks waits up to *timeout* seconds.
 
-    Pacemaker's view is not enough: a ``systemd:`` resource runs in a partition too.
+    Pacemaker's view is not enough: a ``systemd:`` resource also counts as running in a partition.
     """
     health.wait_serving(cluster, timeout)
     findings = audit(cluster, timeout=timeout)
@@ -40,7 +40,7 @@ def require_healthy(cluster: RealCluster, timeout: float) -> None:
 
 
 class DrillRestorer:
-    """The suite's Restorer for a real cluster: it waits for health, and ends the run if that does not come."""
+    """The Restorer for a real cluster. It waits until the cluster is healthy, and ends the run after a timeout."""
 
     def __init__(self, cluster: RealCluster, progress: Progress) -> None:
         self._cluster = cluster
@@ -50,7 +50,8 @@ class DrillRestorer:
     def locked(self) -> AbstractContextManager[None]:
         """Keep other drills, ``deploy``, ``rotate`` and ``restart`` away from the cluster. Raises Failed.
 
-        A node that is off must not prevent the cleanup. Those commands need every node, so one lock is enough for them.
+        A node that is off must not prevent the cleanup. The other commands lock every node, so a lock on one node is
+        enough to stop them.
         """
         return self._lock.held(needs_all=False)
 
@@ -59,10 +60,10 @@ class DrillRestorer:
         self._lock.require()
         if cluster.switches.failure:
             raise Failed(f"no further fault is injected, because {cluster.switches.failure}")
-        # *audited* is also true for scenarios that have no audit, so a real cluster is always asked.
+        # Always check a real cluster, because *audited* is also true for scenarios that have no audit.
         self.settle()
         if "rabbitmq" in cluster.services:
-            # An earlier queue could expire during this fault.
+            # A queue from an earlier scenario could expire during this fault.
             self._delete_queues()
             # Some agents reset a broker to recover it, which loses its users.
             if not self._has_broker_user():
@@ -130,5 +131,5 @@ class DrillRestorer:
         if self._cluster.foreign_cloud:
             raise Failed(self._cluster.foreign_cloud.rstrip("."))
         if self._cluster.url("nova-api"):
-            # It begins by deleting the key pairs of earlier runs.
-            NovaApi().prepare(self._cluster)
+            # The preparation begins by deleting the key pairs of earlier runs.
+            NovaApiWorkload().prepare(self._cluster)

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from quorate.cib.formats.duration import milliseconds
 from quorate.cib.query.nvpairs import value
-from quorate.cib.query.resources import Operation, Primitive
+from quorate.cib.query.resources import CibOperation, Primitive
 from quorate.cib.query.values import number
 from quorate.cib.topology.model import SENTINEL
 from quorate.lab import workloads
@@ -40,9 +40,9 @@ RECOVERY_TIMEOUT = 900.0
 """Seconds for a recovery that may include the boot of a physical server, or the copy of a large database."""
 _LONGEST_HANG = 180.0
 _SQL_PROFILES = {SqlSet.name: LoadProfile(rate=3, min_rate=3), SqlRegister.name: LoadProfile(rate=1.5, min_rate=1.5)}
-"""Each request that hangs holds a connection. These rates keep that near 50, of MariaDB's default limit of 151."""
+"""Each hung request holds a connection. At these rates, about 50 of MariaDB's default 151 connections are in use."""
 _WITHOUT_POWER_ON = ("sbd", "watchdog", "scsi", "mpath", "kdump", "ssh", "suicide")
-"""The ends of the names of fence agents that cannot switch a node on."""
+"""The name suffixes of the fence agents that cannot switch a node on."""
 
 
 def permissions(fault: Fault) -> frozenset[str] | None:
@@ -52,7 +52,7 @@ def permissions(fault: Fault) -> frozenset[str] | None:
     if isinstance(fault, PowerFault | KillDaemon):
         return frozenset((POWER,))
     if isinstance(fault, ComposedFault) and not fault.needs_machines:
-        # An alarm blocks the publishers on all brokers, and a blocked applier the writes on all members.
+        # An alarm blocks the publishers on all brokers, and a blocked applier blocks the writes on all members.
         return frozenset((OUTAGE,))
     if isinstance(fault, Partition):
         power = () if fault.spares_corosync else (POWER,)
@@ -92,7 +92,10 @@ def select(
 
 
 def _is_measured(fault: Fault, loads: Sequence[str]) -> bool:
-    """Return whether one of the workloads *loads* would notice *fault*. The SQL clients say nothing about an API."""
+    """Return whether one of the workloads *loads* would notice *fault*.
+
+    For example, SQL clients do not notice a failed API.
+    """
     if isinstance(fault, Signal):
         target = service(fault.service)
         if target.is_http or target not in BASE_SERVICES:
@@ -101,7 +104,7 @@ def _is_measured(fault: Fault, loads: Sequence[str]) -> bool:
 
 
 def _with_sql_clients(scenario: Scenario, cluster: RealCluster) -> Scenario:
-    """Slow the SQL clients down. Where they connect as each node's services do, judge each node by itself."""
+    """Slow the SQL clients down. If the clients connect as each node's services do, judge each node separately."""
     scenario = replace(scenario, profiles={**scenario.profiles, **_SQL_PROFILES})
     if SqlSet.name in scenario.workloads and any(client.database for client in cluster.clients):
         return replace(scenario, per_node=scenario.per_node | {SqlSet.name})
@@ -115,7 +118,7 @@ def _missing_redundancy(fault: Fault, cluster: RealCluster) -> str:
     fragile = discovery.without_redundancy(cluster.view)
     if isinstance(fault, Signal | Ban | Move):
         return fragile.get(fault.service, "")
-    # With two_node, both nodes keep quorum, but then each tries to fence the other.
+    # With two_node, both nodes keep quorum, but then each node tries to fence the other node.
     if 2 * max(cluster.votes) >= sum(cluster.votes):
         return "the cluster can lose its majority with one node"
     if cluster.stranded_resources and not (isinstance(fault, Partition) and fault.spares_corosync):
@@ -123,7 +126,7 @@ def _missing_redundancy(fault: Fault, cluster: RealCluster) -> str:
     return next(iter(fragile.values()), "")
 
 
-def _monitors(primitive: Primitive) -> list[Operation]:
+def _monitors(primitive: Primitive) -> list[CibOperation]:
     return [
         operation
         for operation in primitive.operations
@@ -150,7 +153,7 @@ def _hold(scenario: Scenario, cluster: RealCluster) -> float:
 
 
 def _lasting_effect(fault: Signal, cluster: RealCluster, allowed: Collection[str], earlier: Sequence[Scenario]) -> str:
-    """Return why Pacemaker would do more than restart the instance, if the *earlier* scenarios hit the same one."""
+    """Return why Pacemaker would do more than restart the instance, if *earlier* scenarios also hit that instance."""
     harmless = ["", "ignore", "demote", "restart"]
     if POWER in allowed:
         harmless.append("fence")
@@ -194,13 +197,13 @@ def _has_workload(cluster: RealCluster, name: str) -> bool:
     if name.startswith("queue-"):
         if name == MIRRORED and target in cluster.services and cluster.mirrors_only_the_services():
             return False
-        # Only the type of queue that the services use says something about them.
+        # Test only the type of queue that the services use.
         return target in cluster.services and cluster.broker_client.quorum_queues != (name == MIRRORED)
     return target in cluster.services or (name.startswith("sql-") and cluster.on_ndb)
 
 
 def _unmet_requirement(fault: Fault, cluster: RealCluster) -> str:
-    """Return what in *cluster* would keep *fault* from being injected, or from being undone exactly."""
+    """Return why *fault* could not be injected into *cluster*, or could not be undone exactly."""
     view = cluster.view
 
     def succeeds(*argv: str) -> bool:

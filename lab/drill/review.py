@@ -1,4 +1,7 @@
-"""Find the settings that defeat a failover. A fault hits one node, so it could miss them. No I/O."""
+"""Find the settings that defeat a failover.
+
+A fault hits only one node, so the scenarios could miss such settings. No I/O.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +14,9 @@ from urllib.parse import urlsplit
 from quorate.agents.registry import SERVICE_AGENTS
 from quorate.cib.query.addresses import front_end_addresses, requires_fencing
 from quorate.cib.query.cluster import CibView
-from quorate.lab.drill.discovery import Client
+from quorate.lab.drill.discovery import ClientSettings
 from quorate.lab.drill.hosts import ELSEWHERE, Hosts, is_loopback
-from quorate.lab.drill.settings import Proxy, Setting, servers_behind
+from quorate.lab.drill.settings import Proxy, ServiceSetting, servers_behind
 from quorate.lab.report.formatting import listed
 from quorate.lab.report.model import Weakness
 
@@ -36,8 +39,8 @@ def endpoints(urls: Sequence[tuple[str, str]], owner: Owner) -> Iterator[Weaknes
             yield Weakness("endpoint-on-one-node", services.get(kind, kind), message)
 
 
-def settings(by_node: Mapping[str, Sequence[Setting]], hosts: Hosts) -> Iterator[Weakness]:
-    """Name each setting whose hosts all lead to the same node. Its value is never quoted."""
+def settings(by_node: Mapping[str, Sequence[ServiceSetting]], hosts: Hosts) -> Iterator[Weakness]:
+    """Name each setting whose hosts all lead to the same node. A setting's value is never quoted."""
     affected: dict[tuple[str, str, str], list[str]] = {}
     for node, own in by_node.items():
         for setting in own:
@@ -54,10 +57,15 @@ def settings(by_node: Mapping[str, Sequence[Setting]], hosts: Hosts) -> Iterator
         yield Weakness("setting-on-one-node", subject, message)
 
 
-def _is_own_address(node: str, setting: Setting, by_node: Mapping[str, Sequence[Setting]], hosts: Hosts) -> bool:
-    """Return whether a *setting* that leads to its own *node* is meant to. A URL is, if the peers' URLs do so too."""
+def _is_own_address(
+    node: str, setting: ServiceSetting, by_node: Mapping[str, Sequence[ServiceSetting]], hosts: Hosts
+) -> bool:
+    """Return whether *setting* deliberately points to its own *node*.
 
-    def names_itself(client: str, candidate: Setting) -> bool:
+    A URL counts as deliberate if the same setting on each peer points to that peer.
+    """
+
+    def names_itself(client: str, candidate: ServiceSetting) -> bool:
         return hosts.destinations(client, (host for host in candidate.hosts() if not is_loopback(host))) == {client}
 
     if "://" not in setting.value or not names_itself(node, setting):
@@ -85,21 +93,22 @@ def proxies(by_node: Mapping[str, Sequence[Proxy]], hosts: Hosts) -> Iterator[We
         yield Weakness("backend-on-one-node", name, message)
 
 
-def bypasses_proxy(client: Client, sections: Sequence[Proxy], hosts: Hosts) -> bool:
+def bypasses_proxy(client: ClientSettings, sections: Sequence[Proxy], hosts: Hosts) -> bool:
     """Return whether *client* connects straight to a broker. *sections* are those of the HAProxy on its node."""
     for host, port in client.brokers:
         nodes = hosts.destinations(client.node, [host])
         if is_loopback(host) or nodes == {client.node}:
             is_broker = port in (5671, 5672) and not servers_behind(sections, (host, port))
         else:
-            # A single address that is no node's may be a load balancer. A DNS alias leads to the brokers themselves.
+            # A single address that belongs to no node may be a load balancer. A DNS alias leads to the brokers
+            # themselves.
             is_broker = len(client.brokers) > 1 or nodes != {ELSEWHERE} or hosts.is_alias_of_nodes(client.node, host)
         if is_broker:
             return True
     return False
 
 
-def rpc(direct: Sequence[Client]) -> Iterator[Weakness]:
+def rpc(direct: Sequence[ClientSettings]) -> Iterator[Weakness]:
     """Name the clients for which :func:`bypasses_proxy` is true."""
     if direct:
         message = (
@@ -138,7 +147,7 @@ def _matches(pattern: str, queue: str) -> bool:
         return True
 
 
-def queues(all_clients: Sequence[Client], mirrored: Mapping[str, bool]) -> Iterator[Weakness]:
+def queues(all_clients: Sequence[ClientSettings], mirrored: Mapping[str, bool]) -> Iterator[Weakness]:
     """Check that the services' queues have replicas. *mirrored* has :func:`is_mirrored` for each virtual host."""
     if bare := [
         client for client in all_clients if client.brokers and not client.quorum_queues and not mirrored[client.vhost]
@@ -170,7 +179,7 @@ def addresses(cib: CibView) -> Iterator[Weakness]:
             yield Weakness("address-waits-for-fencing", address.id, message)
 
 
-def _names(affected: Sequence[Client]) -> str:
+def _names(affected: Sequence[ClientSettings]) -> str:
     projects = dict.fromkeys(client.project for client in affected)
     return listed(
         [f"{name} on {', '.join(client.node for client in affected if client.project == name)}" for name in projects]

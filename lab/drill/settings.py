@@ -17,7 +17,7 @@ _OTHER_PROJECTS = (
     *("aodh", "barbican", "blazar", "cloudkitty", "cyborg", "designate", "gnocchi", "ironic", "ironic-inspector"),
     *("magnum", "manila", "masakari", "mistral", "octavia", "swift", "trove", "vitrage", "watcher", "zaqar", "zun"),
 )
-"""A cluster may run these outside Pacemaker, where no declaration names them."""
+"""The OpenStack projects that a cluster may run outside Pacemaker, and that no agent declares."""
 PROJECTS = sorted({*_OTHER_PROJECTS, *(agent.project for agent in SERVICE_AGENTS if agent.project)})
 """The directories in /etc that have oslo.config files."""
 _OSLO_FILE = re.compile(rf"/etc/({'|'.join(PROJECTS)})/.*\.(conf|ini)")
@@ -25,7 +25,8 @@ _HORIZON = "/etc/openstack-dashboard/local_settings"
 _ASSIGNMENTS = (ast.Assign, ast.AnnAssign, ast.AugAssign)
 _SECRET = re.compile(r"(password|passphrase|secret|key|token)s?$", re.IGNORECASE)
 _ADDRESS = re.compile(r"(host|hostname|server|address|addr|\bip|_ip|url|uri|node|endpoint)(e?s|_list)?$", re.IGNORECASE)
-# These say what a service is called, not where it connects. Horizon uses OPENSTACK_HOST only through other settings.
+# These options say what a service is called, and not where it connects. Horizon uses OPENSTACK_HOST only through other
+# settings.
 _OWN_NAME = re.compile(r"\[DEFAULT\] (host|cluster)|.* backend_host|ALLOWED_HOSTS|CSRF_TRUSTED_ORIGINS|OPENSTACK_HOST")
 _LOCATION = re.compile(
     r"(?P<scheme>[\w+.-]*://|(?:tcp|ssl|udp|inet6?):)?"
@@ -35,7 +36,7 @@ _LOCATION = re.compile(
 
 
 @dataclass(frozen=True)
-class Setting:
+class ServiceSetting:
     """An option such as ``[database] connection``, and the *path* that sets it last. Its *value* may be secret."""
 
     project: str
@@ -44,9 +45,11 @@ class Setting:
     value: str = field(repr=False)
 
     def hosts(self) -> dict[str, bool]:
-        """Map each word of the value that could be a host to whether it must be one, as in a URL. Logins are left out.
+        """Map each word of the value that could be a host to whether the word is certainly a host, as in a URL.
 
-        Only a word that must be a host may be sent to a DNS server.
+        Logins are left out.
+
+        Only a word that is certainly a host may be sent to a DNS server.
         """
         if _SECRET.search(self.name) or _OWN_NAME.fullmatch(self.name):
             return {}
@@ -76,8 +79,8 @@ def options(text: str) -> dict[str, str]:
     return {f"[{section}] {name}": value for (section, name), value in expanded.items()}
 
 
-def effective(files: Mapping[str, str], configs: Collection[str] = ()) -> list[Setting]:
-    """Return the settings in *files*, which are texts by path. Those in ``FILE.d`` override the ones in ``FILE``.
+def effective(files: Mapping[str, str], configs: Collection[str] = ()) -> list[ServiceSetting]:
+    """Return the settings in *files*, which are texts by path. Settings in ``FILE.d`` override settings in ``FILE``.
 
     *configs* are oslo.config files outside the usual directories. Raises Failed if a file of Horizon is not Python.
     """
@@ -93,13 +96,16 @@ def effective(files: Mapping[str, str], configs: Collection[str] = ()) -> list[S
     for main, merged in written.items():
         project = main.removeprefix("/etc/").partition("/")[0]
         for (section, name), value in oslo_config.expand(merged).items():
-            settings.append(Setting(project, origins[main, section, name], f"[{section}] {name}", value))
+            settings.append(ServiceSetting(project, origins[main, section, name], f"[{section}] {name}", value))
     return [*settings, *_horizon(files)]
 
 
-def _horizon(files: Mapping[str, str]) -> list[Setting]:
-    """The files are never executed. A value consists of the strings and the earlier settings in its expression."""
-    settings: dict[str, Setting] = {}
+def _horizon(files: Mapping[str, str]) -> list[ServiceSetting]:
+    """Read Horizon's settings without executing its files.
+
+    A value consists of the strings and the earlier settings in its expression.
+    """
+    settings: dict[str, ServiceSetting] = {}
     fragments = sorted(path for path in files if path.startswith(f"{_HORIZON}.d/") and path.endswith(".py"))
     for path in (f"{_HORIZON}.py", *fragments):
         try:
@@ -117,11 +123,11 @@ def _horizon(files: Mapping[str, str]) -> list[Setting]:
                 strings |= _strings(target, settings)
             value = " ".join(strings)
             settings = {key: setting for key, setting in settings.items() if not key.startswith(f"{name}[")}
-            settings[name] = Setting("dashboard", path, name, value)
+            settings[name] = ServiceSetting("dashboard", path, name, value)
     return [setting for name, setting in settings.items() if name[0].isupper()]
 
 
-def _strings(expression: ast.expr, earlier: Mapping[str, Setting]) -> set[str]:
+def _strings(expression: ast.expr, earlier: Mapping[str, ServiceSetting]) -> set[str]:
     strings = set()
     for node in ast.walk(expression):
         if isinstance(node, ast.Constant) and isinstance(node.value, str):
@@ -175,7 +181,10 @@ def _sockets(addresses: str) -> Iterator[Server]:
 
 
 def servers_behind(sections: Collection[Proxy], listener: Server) -> list[Server]:
-    """Return the servers to which HAProxy forwards a connection to *listener*, or none if it does not listen there."""
+    """Return the servers to which HAProxy forwards a connection to *listener*.
+
+    The result is empty if HAProxy does not listen there.
+    """
     host, port = listener
     binds = {(address, port) for address in ("127.0.0.1" if host == "localhost" else host, "", "*", "0.0.0.0", "::")}
     names = {name for front in sections if binds.intersection(front.binds) for name in (front.name, *front.backends)}

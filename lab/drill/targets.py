@@ -37,10 +37,10 @@ def holders(cluster: RealCluster) -> dict[str, str]:
 
 
 class Targets(TargetSelector):
-    """Gives a role to each of *scenarios* that would hit a random node, where that matters. Raises Failed.
+    """Aims each of *scenarios* at a role instead of a random node, if the role matters. Raises Failed.
 
     Attributes:
-        scenarios: The plan. It has a power fault once for each role, named like ``power-off-dc``.
+        scenarios: The plan. The plan repeats a power fault for each role, named like ``power-off-dc``.
     """
 
     def __init__(self, cluster: RealCluster, scenarios: Sequence[Scenario]) -> None:

@@ -31,7 +31,7 @@ systemd-run --quiet --collect --unit="quorate-undo-${1##*/}" /bin/sh "$1/watch" 
 """
 _POWER_ON = read_script(__name__, "power_on.sh")
 # Some devices press the power button first, which would begin a clean shutdown.
-_IGNORE_POWER_BUTTON = ("systemd-run", "--collect", "systemd-inhibit", "--what=handle-power-key", "sleep", "180")
+IGNORE_POWER_BUTTON = ("systemd-run", "--collect", "systemd-inhibit", "--what=handle-power-key", "sleep", "180")
 FIRE = 'for each; do [ ! -e "$each/undo" ] || { sh -e "$each/undo" && rm -r "$each"; } || rc=1; done; exit ${rc:-0}'
 """A shell script that makes the timers in the directories that are its arguments act now."""
 
@@ -54,7 +54,10 @@ class UndoTimer:
             threading.Thread(target=self._renew, args=(node,), daemon=True, name="undo-timer").start()
 
     def close(self) -> None:
-        """Run the script now, in case the healing has missed a node. Where that fails, the timer expires."""
+        """Run the script now, in case the healing has missed a node.
+
+        On a node where the script fails, the timer is left to expire.
+        """
         self._end(["sh", "-c", FIRE, "sh", self._directory])
 
     def cancel(self) -> None:
@@ -77,8 +80,9 @@ class UndoTimer:
 class FencingPower:
     """The power switches of a real cluster: a peer asks Pacemaker's fencer. A node that does not answer is off.
 
-    Corosync often misses a node before its device has confirmed the power-off. Pacemaker then fences it too, and a
-    reboot would power it on. So the fencing action is ``off`` until :meth:`on` restores the one in *properties*.
+    Corosync often misses a node before its device has confirmed the power-off. Pacemaker then fences the node too, and
+    a reboot would power the node on. So the fencing action is ``off`` until :meth:`on` restores the action in
+    *properties*.
     """
 
     def __init__(self, remote: Remote, nodes: Sequence[str], properties: Pairs) -> None:
@@ -107,7 +111,7 @@ class FencingPower:
             return
         peers = self._peers(node)
         with suppress(Unreachable):
-            self._remote.run(node, _IGNORE_POWER_BUTTON, timeout=_TIMEOUT)
+            self._remote.run(node, IGNORE_POWER_BUTTON, timeout=_TIMEOUT)
         self._switched_off[node] = UndoTimer(self._remote, peers, shlex.join(self._power_on(node)))
         try:
             self._set_action(peers[0], "--update=off")
@@ -121,9 +125,9 @@ class FencingPower:
             raise
 
     def on(self, node: str) -> None:
-        """Power on *node* if :meth:`off` has switched it off. If the cluster has fenced it, it is rebooting.
+        """Power on *node* if :meth:`off` has switched it off. A node that the cluster has fenced is already rebooting.
 
-        Raises Failed if it is running, which makes the scenario worthless, or if no peer can power it on.
+        Raises Failed if the node is running, which makes the scenario worthless, or if no peer can power the node on.
         """
         if node not in self._switched_off:
             return

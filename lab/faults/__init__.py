@@ -36,7 +36,8 @@ FAULTS: tuple[Fault, ...] = (
     PowerFault(PowerAction.POWER_OFF, RandomNodes(2)),
     PowerFault(PowerAction.POWER_OFF, ALL_NODES),
     PowerFault(PowerAction.POWER_OFF, ALL_NODES, apart=_STAGGER),
-    # Only for all nodes: survivors would fence and start a node while its disks are being mounted again.
+    # This fault exists only for all nodes. A surviving node would fence and start a node while its disks are being
+    # remounted.
     PowerFault(PowerAction.POWER_LOSS, ALL_NODES),
     PowerFault(PowerAction.PAUSE),
     PowerFault(PowerAction.PAUSE, RandomNodes(2)),

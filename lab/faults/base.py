@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class NotInjected(Failed):
-    """The fault could not be confirmed, so the run proves nothing about it."""
+    """The fault could not be confirmed, so the run is inconclusive."""
 
 
 @dataclass(frozen=True)

@@ -60,7 +60,7 @@ class Drops:
     share: float = 1.0
 
     def rules(self, node: str, addresses: Mapping[str, Sequence[str]]) -> tuple[str, ...]:
-        """Return the iptables rules for *node*. *addresses* has those of each node, on all links of Corosync."""
+        """Return the iptables rules for *node*. *addresses* has each node's addresses on all links of Corosync."""
         sampling = f"-m statistic --mode random --probability {self.share} " if self.share < 1 else ""
         sources = sorted(source for source, destination in self.pairs if destination == node)
         return tuple(
@@ -131,7 +131,7 @@ class PacketFilter:
         if off:
             raise NotInjected(f"cannot inject a network fault: {', '.join(off)} is not running")
         self._on_all_nodes(self._apply)
-        # A reboot also ends a node's undo timer, so a real node does not get its rules again.
+        # A reboot also ends a node's undo timer, so do not reinstall the rules on a real node.
         if cluster.disposable:
             self._reboot_watcher.start()
         return self._verify()

@@ -23,7 +23,7 @@ _SECONDS_BETWEEN_STALLS = 5.0
 
 @dataclass(frozen=True)
 class BusyHost:
-    """The processes end by themselves if this program dies."""
+    """Saturate the host's CPUs. The busy processes end by themselves if this program dies."""
 
     name = "busy-processes"
     description = f"run {_BUSY_PROCESSES} busy processes on the lab's host"
@@ -48,7 +48,7 @@ class BusyHost:
 
 @dataclass(frozen=True)
 class Stalls:
-    """All stalls happen during the injection."""
+    """Repeated short stalls, which all happen during the injection."""
 
     name = "stalls"
     description = f"everything but Corosync stalls for {_STALL_SECONDS:g} s, twice on each node in turn"
@@ -70,7 +70,7 @@ class Stalls:
 
 @dataclass(frozen=True)
 class HangDuringStandby:
-    """The clients suffer, but an eviction would leave only one member."""
+    """Hang one node while another is in standby. Clients fail, but an eviction would leave only one member."""
 
     name = "hang-during-standby"
     description = "put one node in standby, and then let a second one hang"

@@ -10,6 +10,7 @@ from quorate.lab.cluster.power import OFF, PAUSED, RUNNING
 from quorate.lab.faults.base import NotInjected
 from quorate.lab.healing import HEALING_TIMEOUT, retry
 from quorate.lib.errors import Failed
+from quorate.lib.system.deadline import Deadline
 
 if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
@@ -60,11 +61,8 @@ def unfreeze(cluster: ClusterUnderTest, node: str) -> None:
 
 def wait_until(description: str, condition: Callable[[], bool], timeout: float, interval: float = 0.1) -> None:
     """Poll *condition* every *interval* seconds. Raises :class:`NotInjected` after *timeout* seconds."""
-    deadline = time.monotonic() + timeout
-    while not condition():
-        if time.monotonic() > deadline:
-            raise NotInjected(f"timed out after {timeout:.0f} s waiting for: {description}")
-        time.sleep(interval)
+    if not any(condition() for _ in Deadline(time, timeout).polls(interval)):
+        raise NotInjected(f"timed out after {timeout:.0f} s waiting for: {description}")
 
 
 def retry_while_powered(

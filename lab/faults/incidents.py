@@ -29,17 +29,18 @@ _SCRIPT_TIMEOUT = 300.0
 
 
 @dataclass(frozen=True, kw_only=True)
-class Incident:
+class ScriptedIncident:
     """Run the shell script *cause* on one node, and *correction* when the fault is healed.
 
     Attributes:
         position: The node's position in the topology, counted from 1, or its role.
         crash: The nodes on which *service* is killed after *cause*, if any.
-        expectation: A script that runs after the correction. If the cluster has not behaved as it should, it fails
-            and says why in its last line on standard error. What it prints becomes :attr:`Injected.set_aside`.
-        corrected_on: The position of the node that runs *correction*, if that is another one.
+        expectation: A script that runs after the correction. If the cluster has not behaved as it should, the script
+            fails and says why in its last line on standard error. The script's standard output becomes
+            :attr:`Injected.set_aside`.
+        corrected_on: The position of the node that runs *correction*, if that is another node.
         ends_with_boot: Whether a power-off ends the fault too. Such a fault may overlap with others.
-        is_shared: Whether the cause affects all nodes alike, so that there is no healthy one to fail over to.
+        is_shared: Whether the cause affects all nodes alike, so that there is no healthy node to fail over to.
         restarts_nothing: Whether every service on every node must still have the same process after the correction.
     """
 
@@ -162,13 +163,13 @@ command=$(crm_mon -1 | grep -o "quorate-recover {name} --rebuild $(crm_node --na
 """
 
 
-def damaged(name: str, kind: str, damage: str) -> Incident:
+def damaged(name: str, kind: str, damage: str) -> ScriptedIncident:
     """Return the fault that kills the service *name* on the third node and leaves its files of one *kind* damaged."""
     command = service(name).commands[0]
     program = command_for("damage_files.py", damage)
     script = f'{program} "$(pgrep -x {command})" {STATE_FILES[name][kind]}'
     description = f"kill {name} on one node, and {damage} its {kind.replace('-', ' ')}"
-    return Incident(
+    return ScriptedIncident(
         name=f"{damage}-{name}-{kind}",
         description=description,
         service=name,
@@ -193,7 +194,7 @@ _SLOW_SST = "INPUT -p tcp --dport 4444 -m hashlimit --hashlimit-name sst --hashl
 _MOVE_KEYS = f"mkdir /root/keys; mv {_KEYS}/* /root/keys"
 _RESTORE_KEYS = f"rm -f {_KEYS}/*; mv /root/keys/* {_KEYS}; rmdir /root/keys; quorate-recover keystone --cleanup"
 
-MISSPELLED_OPTION = Incident(
+MISSPELLED_OPTION = ScriptedIncident(
     name="misspelled-option",
     description="add an unknown option to my.cnf on the node that wins a tie, and kill galera on all nodes",
     service="galera",
@@ -209,7 +210,7 @@ MISSPELLED_OPTION_ON_JOINER = replace(
     position=2,
 )
 _REPLICATION = "INPUT -p tcp -m multiport --ports 4567 ! -i lo -j DROP"
-BLOCKED_GALERA_PORT = Incident(
+BLOCKED_GALERA_PORT = ScriptedIncident(
     name="blocked-galera-port",
     description="drop Galera's replication traffic on one node, and kill its server",
     service="galera",
@@ -218,7 +219,7 @@ BLOCKED_GALERA_PORT = Incident(
     correction=f"iptables -D {_REPLICATION}",
     crash=NodesAt(3),
 )
-MISSPELLED_BROKER_OPTION = Incident(
+MISSPELLED_BROKER_OPTION = ScriptedIncident(
     name="misspelled-broker-option",
     description="add an unknown option to RabbitMQ's configuration on one node, and kill its broker",
     service="rabbitmq",
@@ -228,7 +229,7 @@ MISSPELLED_BROKER_OPTION = Incident(
     crash=NodesAt(2),
 )
 _DISTRIBUTION = "INPUT -p tcp -m multiport --ports 25672 ! -i lo -j DROP"
-ISOLATED_QUEUE_LEADER = Incident(
+ISOLATED_QUEUE_LEADER = ScriptedIncident(
     name="isolated-queue-leader",
     description="cut off the broker that leads the queues, while its clients keep reconnecting",
     service="rabbitmq",
@@ -236,7 +237,7 @@ ISOLATED_QUEUE_LEADER = Incident(
     cause=f"iptables -I {_DISTRIBUTION}",
     correction=f"iptables -D {_DISTRIBUTION}",
 )
-SLOW_PAUSE = Incident(
+SLOW_PAUSE = ScriptedIncident(
     name="isolated-queue-leader-slow-pause",
     description="cut off the broker that leads the queues, and delay its pause as a busy host does",
     service="rabbitmq",
@@ -253,7 +254,7 @@ HUNG_PAUSE = replace(
 ISOLATED_MIRROR = replace(
     ISOLATED_QUEUE_LEADER, name="isolated-mirror", description="cut off the second broker", position=2
 )
-WRONG_COOKIE = Incident(
+WRONG_COOKIE = ScriptedIncident(
     name="wrong-cookie",
     description="change the Erlang cookie on one node, and kill its broker",
     service="rabbitmq",
@@ -262,7 +263,7 @@ WRONG_COOKIE = Incident(
     correction=f"cat /root/cookie >{_COOKIE}; rm /root/cookie",
     crash=NodesAt(2),
 )
-DELETED_KEYS = Incident(
+DELETED_KEYS = ScriptedIncident(
     name="deleted-fernet-keys",
     description="delete the Fernet keys on one node",
     service="keystone",
@@ -270,7 +271,7 @@ DELETED_KEYS = Incident(
     cause=_MOVE_KEYS,
     correction=_RESTORE_KEYS,
 )
-DIFFERENT_KEYS = Incident(
+DIFFERENT_KEYS = ScriptedIncident(
     name="different-fernet-keys",
     description="generate new Fernet keys on one node",
     service="keystone",
@@ -279,7 +280,7 @@ DIFFERENT_KEYS = Incident(
     f"| install -o keystone -g keystone -m 600 /dev/stdin {_KEYS}/$index; done",
     correction=_RESTORE_KEYS,
 )
-UNREADABLE_CONFIG = Incident(
+UNREADABLE_CONFIG = ScriptedIncident(
     name="unreadable-api-config",
     description="make nova.conf unreadable for Nova on one node, and kill its API",
     service="nova-api",
@@ -290,7 +291,7 @@ UNREADABLE_CONFIG = Incident(
     ),
     crash=NodesAt(2),
 )
-WRONG_DATABASE_PASSWORD = Incident(
+WRONG_DATABASE_PASSWORD = ScriptedIncident(
     name="wrong-database-password",
     description="change Nova's database password on one node, and kill its API",
     service="nova-api",
@@ -302,14 +303,14 @@ WRONG_DATABASE_PASSWORD = Incident(
 )
 
 
-def _misconfigured(name: str, mistake: str, service_name: str, path: str, text: str) -> Incident:
+def _misconfigured(name: str, mistake: str, service_name: str, path: str, text: str) -> ScriptedIncident:
     """Return the fault that writes *text*, a format for printf(1), to *path* on the second node and kills a service."""
     cause = f"printf '{text}\\n' | install -m 644 /dev/stdin {path}"
-    # An instance that could start still runs with the mistake. The restart fails if there is none.
+    # An instance that has started still uses the wrong setting, so restart it. The restart fails if no instance runs.
     restart = f'crm_resource --restart -r {service(service_name).clone} -N "$(crm_node --name)" || true'
-    # After a cleanup, the instance counts as stopped until it has been probed, and would not be restarted.
+    # Restart before the cleanup. After a cleanup, the instance counts as stopped until its probe, and is not restarted.
     correction = f"rm -f {path}; {restart}; quorate-recover {service_name} --cleanup"
-    return Incident(
+    return ScriptedIncident(
         name=name,
         description=f"{mistake} on one node, and kill {service_name} there",
         service=service_name,
@@ -348,7 +349,7 @@ INVALID_DATABASE_URL = _misconfigured(
     "/etc/keystone/keystone.conf.d/99-incident.conf",
     "[database]\\nconnection = mysql+pymysql//keystone@db/keystone",
 )
-HUNG_API_START = Incident(
+HUNG_API_START = ScriptedIncident(
     name="hung-api-start",
     description="make Nova block while it reads its configuration on one node, and kill its API",
     service="nova-api",
@@ -357,7 +358,7 @@ HUNG_API_START = Incident(
     correction=WRONG_SERVICE_PASSWORD.correction,
     crash=NodesAt(2),
 )
-TOO_MANY_CONNECTIONS = Incident(
+TOO_MANY_CONNECTIONS = ScriptedIncident(
     name="too-many-connections",
     description="use up max_connections on one Galera node",
     service="galera",
@@ -368,7 +369,7 @@ TOO_MANY_CONNECTIONS = Incident(
     until mariadb -e "SET GLOBAL max_connections=$(cat /root/max_connections)"; do sleep 1; done
     """,
 )
-SLOW_SST = Incident(
+SLOW_SST = ScriptedIncident(
     name="slow-sst",
     description="force an SST to one node, and throttle it",
     service="galera",
@@ -377,7 +378,7 @@ SLOW_SST = Incident(
     correction=f"iptables -D {_SLOW_SST}",
     crash=NodesAt(3),
 )
-ZEROED_REDO_LOG = Incident(
+ZEROED_REDO_LOG = ScriptedIncident(
     name="zeroed-redo-log",
     description=(
         "zero the head of ib_logfile0 on one node and kill galera on all nodes, until an operator runs quorate-recover"
@@ -389,7 +390,7 @@ ZEROED_REDO_LOG = Incident(
     'until quorate-recover galera --rebuild "$(crm_node --name)" --no-copy --yes; do sleep 2; done',
     crash=ALL_NODES,
 )
-ROOT_PASSWORD = Incident(
+ROOT_PASSWORD = ScriptedIncident(
     name="root-password",
     description="replace the socket authentication of the database's root account with a password",
     service="galera",
@@ -398,7 +399,7 @@ ROOT_PASSWORD = Incident(
     correction="MYSQL_PWD=incident mariadb -e 'ALTER USER root@localhost IDENTIFIED VIA unix_socket'",
     is_shared=True,
 )
-LOGIN_OVERLOAD = Incident(
+LOGIN_OVERLOAD = ScriptedIncident(
     name="login-overload",
     description="run 50 password-login loops against each Keystone",
     service="keystone",

@@ -1,4 +1,7 @@
-"""A node with a lossy link. Unless it is kept out, it leaves and rejoins Corosync with an outdated view."""
+"""A node with a lossy link.
+
+Unless the cluster keeps the node out, the node leaves and rejoins Corosync with an outdated view of the membership.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,7 @@ from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
 
 if TYPE_CHECKING:
-    from quorate.cib.generate.model import Primitive
+    from quorate.cib.generate.model import GeneratedPrimitive
     from quorate.lab.cluster.under_test import ClusterUnderTest
 
 _QUERY_INTERVAL = 0.3
@@ -60,7 +63,7 @@ class LossyNode:
         injected.findings.extend(watcher.result() for watcher in watchers)
 
 
-def _watch(cluster: ClusterUnderTest, alias: Primitive, lossy: str, healed: threading.Event) -> str:
+def _watch(cluster: ClusterUnderTest, alias: GeneratedPrimitive, lossy: str, healed: threading.Event) -> str:
     """Query *alias* until *healed* is set. Return what went wrong first, or an empty string."""
     parameters = dict(alias.parameters)
     name = parameters["name"]

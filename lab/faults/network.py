@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from quorate.lab.faults.base import Injected
 from quorate.lab.faults.firewall import Drops, Port, dropping
-from quorate.lab.faults.partitions import Shape, all_pairs
+from quorate.lab.faults.partitions import PartitionShape, all_pairs
 
 if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
@@ -24,7 +24,7 @@ class Partition:
     Clients and the fence device still reach every node.
     """
 
-    shape: Shape
+    shape: PartitionShape
     port: Port | None = None
     dc_first: bool = False
     first: str = ""

@@ -37,12 +37,15 @@ def run_on_any_node(cluster: ClusterUnderTest, argv: list[str]) -> str:
 
 
 def _undo_timer(cluster: ClusterUnderTest, *commands: list[str]) -> AbstractContextManager[object]:
-    """A change of the CIB survives a reboot, so every node gets a timer that runs *commands*."""
+    """Start a timer that runs *commands* on every node, because a change of the CIB survives a node's reboot."""
     return cluster.undo_timer(cluster.nodes, "\n".join(map(shlex.join, commands)))
 
 
 def _standby(cluster: ClusterUnderTest, node: str, *action: str) -> list[str]:
-    """On a real cluster the attribute is transient, so that the operator's own one stays as it is."""
+    """Return the ``crm_standby`` command that applies *action* to *node*.
+
+    A real cluster gets a transient attribute, so the operator's own attribute stays unchanged.
+    """
     return ["crm_standby", "--node", node, *([] if cluster.disposable else ["--lifetime", "reboot"]), *action]
 
 
@@ -71,8 +74,8 @@ class RecoveryFailed(Failed):
 class RollingRestart:
     """Put each node in standby and back, waiting for the cluster to recover before the next one.
 
-    If it does not recover, the restart ends early. With *strict* that raises :class:`RecoveryFailed`. Otherwise the
-    fault counts as injected, and the checkers decide the verdict.
+    If the cluster does not recover, the restart ends early. With *strict*, that early end raises
+    :class:`RecoveryFailed`. Otherwise the fault counts as injected, and the checkers decide the verdict.
     """
 
     name: str = "rolling-restart"
@@ -159,7 +162,10 @@ class Standby:
 
 @dataclass(frozen=True)
 class Move:
-    """Run `crm_resource --move` on the clone of *service*. It already runs on the target, so nothing should stop."""
+    """Run `crm_resource --move` on the clone of *service*.
+
+    The clone already runs on the target, so nothing should stop.
+    """
 
     service: str
     needs_machines = False
@@ -272,7 +278,7 @@ class Refresh:
 
 @dataclass(frozen=True)
 class Maintenance:
-    """Put the cluster in maintenance mode. Healing ends it."""
+    """Put the cluster in maintenance mode. Healing ends maintenance mode."""
 
     name: str = "maintenance"
     description: str = "put the cluster in maintenance mode and back"

@@ -49,7 +49,7 @@ def all_pairs(nodes: Sequence[str]) -> frozenset[Pair]:
 
 
 @dataclass(frozen=True)
-class Shape:
+class PartitionShape:
     """A named partition shape. *cut* maps an ordered list of nodes to the blocked links."""
 
     name: str
@@ -57,11 +57,11 @@ class Shape:
     cut: Callable[[Sequence[str]], frozenset[Pair]]
 
 
-ISOLATE = Shape("isolate", "isolate one node from all others", isolate)
-HALVES = Shape("halves", "split the nodes into two halves", halves)
-INBOUND = Shape("inbound", "one node can send to its peers but not receive", inbound)
-OUTBOUND = Shape("outbound", "one node can receive from its peers but not send", outbound)
-BRIDGE = Shape("bridge", "two nodes cannot reach each other, but both reach the third", bridge)
-TOTAL = Shape("total", "isolate every node from all others", all_pairs)
+ISOLATE = PartitionShape("isolate", "isolate one node from all others", isolate)
+HALVES = PartitionShape("halves", "split the nodes into two halves", halves)
+INBOUND = PartitionShape("inbound", "one node can send to its peers but not receive", inbound)
+OUTBOUND = PartitionShape("outbound", "one node can receive from its peers but not send", outbound)
+BRIDGE = PartitionShape("bridge", "two nodes cannot reach each other, but both reach the third", bridge)
+TOTAL = PartitionShape("total", "isolate every node from all others", all_pairs)
 ONE_NODE = (ISOLATE, INBOUND, OUTBOUND)
 """The shapes that cut off only the first node."""

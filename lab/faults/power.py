@@ -139,7 +139,7 @@ class PowerFault:
         helpers.wait_until(f"node {node} powered off", went_down, _STATE_CHANGE_TIMEOUT)
         if self.kind == PowerAction.RESET:
             cluster.power.on(node)
-            # A real node is known to be on only when it has booted, which is part of the recovery.
+            # A real node is known to be on only when it has booted, so its boot counts as part of the recovery.
             if cluster.disposable:
                 helpers.wait_until(
                     f"node {node} on again", lambda: cluster.power.state(node).status == RUNNING, _STATE_CHANGE_TIMEOUT

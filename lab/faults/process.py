@@ -58,7 +58,7 @@ class SignalResult:
 class Processes:
     """Selects the processes of *user* (any user if empty) by command name (at most 15 characters) and *argument*.
 
-    With an *owner*, only those that belong to it are selected, and *commands* may be empty to allow any name.
+    With an *owner*, only the owner's processes are selected, and *commands* may be empty to allow any name.
     """
 
     user: str
@@ -176,7 +176,7 @@ class Signal:
 
 
 def _missing_daemons(cluster: ClusterUnderTest, target: Service, nodes: Sequence[str]) -> list[str]:
-    """Describe where *target* has not been started again, unless a connection to its port can show that."""
+    """Describe the nodes on which *target* has not been restarted. Skip a service whose port can be checked instead."""
     if target.port:
         return []
     hosts = cluster.nodes if target.active_passive else nodes

@@ -21,7 +21,7 @@ _THREADS = 17
 _START_TIME = 19
 
 
-class Process(NamedTuple):
+class ProcessStat(NamedTuple):
     """Fields of ``/proc/PID/stat``. The first two identify a process, and *start* is in clock ticks."""
 
     pid: int
@@ -41,7 +41,7 @@ def _read(path: str) -> str:
         return ""
 
 
-def _read_process(pid: int) -> Process | None:
+def _read_process(pid: int) -> ProcessStat | None:
     try:
         uid = os.stat(f"/proc/{pid}").st_uid
     except OSError:
@@ -51,7 +51,7 @@ def _read_process(pid: int) -> Process | None:
     # A zombie that still has threads is exiting and still holds its sockets.
     if not fields or fields[_STATE] in "Xx" or (fields[_STATE] == "Z" and int(fields[_THREADS]) <= 1):
         return None
-    return Process(
+    return ProcessStat(
         pid=pid,
         start=int(fields[_START_TIME]),
         stopped=fields[_STATE] in "Tt",
@@ -61,12 +61,12 @@ def _read_process(pid: int) -> Process | None:
     )
 
 
-def _is_in_container(process: Process) -> bool:
+def _is_in_container(process: ProcessStat) -> bool:
     lines = _read(f"/proc/{process.pid}/status").splitlines()
     return any(line.startswith("NSpid:") and len(line.split()) > 2 for line in lines)
 
 
-def _has_mark(process: Process, owner: dict[str, Any]) -> bool:
+def _has_mark(process: ProcessStat, owner: dict[str, Any]) -> bool:
     if [process.pid, process.start] in owner["known"]:
         return True
     # Quorate's pid files also have the start time.
@@ -81,7 +81,7 @@ def _has_mark(process: Process, owner: dict[str, Any]) -> bool:
     return any(f"OCF_RESOURCE_INSTANCE={resource}" in variables for resource in owner["resources"])
 
 
-def _belongs_to(process: Process | None, owner: dict[str, Any]) -> bool:
+def _belongs_to(process: ProcessStat | None, owner: dict[str, Any]) -> bool:
     while process and process.pid > 1 and not _is_in_container(process):
         if _has_mark(process, owner):
             return True
@@ -89,7 +89,7 @@ def _belongs_to(process: Process | None, owner: dict[str, Any]) -> bool:
     return False
 
 
-def _find(request: dict[str, Any]) -> list[Process]:
+def _find(request: dict[str, Any]) -> list[ProcessStat]:
     uid = pwd.getpwnam(request["user"]).pw_uid if request["user"] else None
     has_any_name = request["owner"] is not None and not request["commands"]
     processes = (_read_process(int(name)) for name in os.listdir("/proc") if name.isdigit())
@@ -102,7 +102,7 @@ def _find(request: dict[str, Any]) -> list[Process]:
     ]
 
 
-def _kill(process: Process, number: int) -> None:
+def _kill(process: ProcessStat, number: int) -> None:
     with suppress(ProcessLookupError):
         os.kill(process.pid, number)
 
@@ -113,8 +113,8 @@ def _send(request: dict[str, Any]) -> dict[str, object]:
     sent = 0.0
     hit: list[tuple[int, int]] = []
     while True:
-        # A master process that briefly outlives its worker respawns it, so signal new processes for a short time. Any
-        # that appear later belong to the recovery.
+        # A master process that briefly outlives its worker respawns it, so signal new processes for a short time.
+        # Processes that appear later belong to the recovery.
         fresh = []
         if not hit or time.monotonic() < started + request["respawn_window"]:
             fresh = [process for process in _find(request) if process[:2] not in hit]

@@ -19,11 +19,15 @@ if TYPE_CHECKING:
 
 _MOVE_TIMEOUT = 60.0
 _AGREEMENT_TIME = 3.0
-"""Seconds for the other proxies to follow the first one to a new writer."""
+"""Seconds for the other proxies to follow the first proxy to a new writer."""
 
 
 class Role(StrEnum):
-    """With DNS aliases, no single node holds the clients' address. The holder is then the writer."""
+    """A role that a node can have.
+
+    With DNS aliases, no node holds the clients' address, so the role HOLDER means the node with the active database
+    server.
+    """
 
     HOLDER = "holder"
     WRITER = "writer"
@@ -57,7 +61,7 @@ def node_in_role(cluster: ClusterUnderTest, role: Role) -> str:
 def vacate_one_node(cluster: ClusterUnderTest) -> None:
     """Move the floating addresses away from a node that is neither the writer nor the DC. Raises Failed.
 
-    This interrupts the clients for a moment, so it leaves a real cluster alone.
+    This interrupts the clients for a moment, so this function does nothing on a real cluster.
     """
     if not cluster.disposable:
         return
@@ -73,9 +77,9 @@ def vacate_one_node(cluster: ClusterUnderTest) -> None:
 
 
 def gather_on_first_node(cluster: ClusterUnderTest) -> None:
-    """Make the first node the writer and the holder of all virtual IPs. Raises Failed.
+    """Move the active database server and all virtual IPs to the first node. Raises Failed.
 
-    This interrupts the clients for a moment, so it leaves a real cluster alone.
+    This interrupts the clients for a moment, so this function does nothing on a real cluster.
     """
     if not cluster.disposable:
         return
@@ -89,7 +93,7 @@ def gather_on_first_node(cluster: ClusterUnderTest) -> None:
 
 
 def _drain_writer(cluster: ClusterUnderTest, writer: str) -> None:
-    """The proxies then choose their first server, and stay with it."""
+    """Drain the active database server. The proxies then choose their first server, and stay with that server."""
     server = f"ndb-sql/{writer}" if _has_ndb(cluster) else f"galera{MAJORITY}/{writer}"
 
     def on_all_proxies(*arguments: str) -> None:
@@ -105,10 +109,13 @@ def _drain_writer(cluster: ClusterUnderTest, writer: str) -> None:
 
 
 def _close_sessions_of_former_writers(cluster: ClusterUnderTest) -> None:
-    """The services' connection pools would stay there, where they escape the fault and read another replica."""
+    """Close the services' sessions on the servers that are no longer active.
+
+    The connection pools would otherwise stay on those servers, avoid the fault, and read another replica.
+    """
     backends = ("ndb-sql",) if _has_ndb(cluster) else ("galera", f"galera{MAJORITY}")
     commands = [f"shutdown sessions server {backend}/{node}" for backend in backends for node in cluster.nodes[1:]]
-    # A proxy that lacks one of the backends only says so.
+    # A proxy that lacks one of the backends only prints a message.
     script = 'for command; do echo "$command" | socat - UNIX-CONNECT:/run/haproxy/admin.sock || exit; done'
     call_each(lambda node: cluster.exec(node, ["sh", "-c", script, "sh", *commands]), cluster.nodes)
 
@@ -118,7 +125,7 @@ def _has_ndb(cluster: ClusterUnderTest) -> bool:
 
 
 def virtual_ips(topology: Topology) -> Iterator[tuple[str, str]]:
-    """Yield the resource's id and the address. A round-robin address would only return to its own node."""
+    """Yield the resource id and the address of each virtual IP. Omit round-robin addresses, which would move back."""
     for resource in topology.resources:
         address = dict(resource.primitives[0].parameters).get("ip", "")
         if address in dict(topology.frontend.addresses).values() and not resource.fails_back:
@@ -136,7 +143,7 @@ def _move(cluster: ClusterUnderTest, resource: str, address: str, *, destination
 
 
 def _taken_roles(cluster: ClusterUnderTest) -> Mapping[Role, str]:
-    """Return the node of each role, beginning with the one that matters most."""
+    """Return the node of each role, beginning with the most important role."""
     return {role: node_in_role(cluster, role) for role in (Role.WRITER, Role.HOLDER, Role.DC)}
 
 

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True)
-class Step:
+class ScheduledFault:
     """Inject *fault* at second *at*, for *hold* seconds. *seed* selects the nodes."""
 
     at: int
@@ -35,10 +35,10 @@ class Step:
 
 @dataclass(frozen=True)
 class Schedule:
-    """A fault that runs *steps* in the background until it is healed. *notify* gets a line about each."""
+    """A fault that runs *steps* in the background until it is healed. *notify* gets a line about each step."""
 
     name: str
-    steps: tuple[Step, ...]
+    steps: tuple[ScheduledFault, ...]
     notify: Callable[[str], None] = Progress().note
 
     @property
@@ -58,7 +58,7 @@ class Schedule:
         ended = threading.Event()
         schedule = Injected(cluster.nodes, self.description, {"schedule": [str(step).strip() for step in self.steps]})
 
-        def run(step: Step) -> bool:
+        def run(step: ScheduledFault) -> bool:
             if ended.wait(began + step.at - time.monotonic()):
                 return False
             injected = None
@@ -71,7 +71,7 @@ class Schedule:
             except Failed as failure:
                 if injected:
                     raise
-                # An earlier fault may have taken its target down.
+                # An earlier fault may have taken this fault's target down.
                 self.notify(f"{step}: not injected: {with_notes(failure)}")
             return injected is not None
 

@@ -74,7 +74,7 @@ class AllNodes:
         return ""
 
     def choose(self, cluster: ClusterUnderTest, rng: random.Random) -> tuple[str, ...]:
-        # This draws from rng, on which the order of a staggered fault with a recorded seed depends.
+        # Draw from rng even for all nodes. With a recorded seed, the order of a staggered fault depends on this draw.
         return RandomNodes(len(cluster.nodes)).choose(cluster, rng)
 
 

@@ -46,7 +46,7 @@ class UnfencedHang:
         ended = threading.Event()
         with healed_by(partial(switch, on=True), partial(_clean_up_fence_devices, cluster, peer)):
             switch(on=False)
-            # The last client ends before the hang does, so only the majority can have answered it.
+            # The last client ends before the hang ends, so only the majority can have answered that client.
             with _HANG.inject(cluster, rng) as injected, ThreadPoolExecutor(1) as pool:
                 findings = pool.submit(self._try_new_clients, cluster, ended)
                 try:
@@ -68,12 +68,12 @@ class UnfencedHang:
 
 
 def _new_client_problem(cluster: ClusterUnderTest) -> str:
-    """Make this host forget who has the address, and return why Keystone does not answer there, or ""."""
+    """Remove the address from this host's ARP cache, and return why Keystone does not answer there, or ""."""
     subprocess.run(["ip", "neighbour", "flush", "to", cluster.client_address], check=True, timeout=DEADLINE)
     return service("keystone").connection_problem(cluster.client_address, DEADLINE, cluster.ca_file)
 
 
 def _clean_up_fence_devices(cluster: ClusterUnderTest, node: str) -> None:
-    """Failed starts may have banned the devices from every node."""
+    """Clean up the fence devices, because failed starts may have banned the devices from every node."""
     for device in cluster.topology.fencing:
         cluster.exec(node, ["crm_resource", "--cleanup", "--resource", device.name], timeout=90, check=False)

@@ -1,4 +1,4 @@
-"""Incidents in which a service keeps running but cannot work, or fails for a cause that is easy to misname.
+"""Incidents in which a service keeps running but cannot work, or fails for a cause that is easy to misdiagnose.
 
 The scripts keep their notes in ``/run/chaos.*``, which a reboot removes together with the fault.
 """
@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorate.lab.faults.incidents import Incident, command_for
+from quorate.lab.faults.incidents import ScriptedIncident, command_for
 from quorate.lab.faults.roles import Role
 from quorate.lab.faults.selection import NodesAt
 from quorate.lab.workloads.sql_set import PROXIED_TABLE
@@ -30,7 +30,7 @@ def _await_weight(backend: str, *, zero: bool) -> str:
 
 # -- The active database server cannot write ---------------------------------------------------------------------------
 
-READ_LOCK = Incident(
+READ_LOCK = ScriptedIncident(
     name="read-lock",
     description="hold FLUSH TABLES WITH READ LOCK on the active database server, as a locking backup does",
     service="galera",
@@ -47,13 +47,13 @@ BACKUP = replace(
     {_await_weight("galera", zero=False)}
     """,
 )
-READ_ONLY = Incident(
+READ_ONLY = ScriptedIncident(
     name="read-only",
     description="set read_only on the active database server",
     service="galera",
     position=Role.WRITER,
     cause="pgrep -xo mariadbd >/run/chaos.read-only; timeout 15 mariadb -e 'SET GLOBAL read_only=1'",
-    # A restart of the server has the same effect.
+    # A restart of the server also ends read_only.
     correction="""
     while pkill -0 -x --pidfile /run/chaos.read-only mariadbd && ! mariadb -e 'SET GLOBAL read_only=0'; do sleep 1; done
     """,
@@ -97,19 +97,19 @@ TABLE_LOCK = replace(
     cause=command_for("hold_lock.sh", "LOCK TABLES nova_api.flavors READ LOCAL"),
     restarts_nothing=True,
 )
-COPYING_ALTER = Incident(
+COPYING_ALTER = ScriptedIncident(
     name="copying-alter",
     description="run a long ALTER TABLE that copies its table",
     service="galera",
     position=Role.WRITER,
     cause=command_for("copy_table.sh", "350"),
-    # This waits for the ALTER TABLE.
+    # This command waits for the ALTER TABLE.
     correction="mariadb -e 'DROP DATABASE IF EXISTS chaos_alter'",
     restarts_nothing=True,
     is_shared=True,
 )
 LONG_ALTER = replace(COPYING_ALTER, name="long-alter", cause=command_for("copy_table.sh", "1000"))
-LOCKED_CHECK_ACCOUNT = Incident(
+LOCKED_CHECK_ACCOUNT = ScriptedIncident(
     name="locked-check-account",
     description="lock the account with which HAProxy checks the database",
     service="galera",
@@ -128,11 +128,11 @@ LOCKED_CHECK_ACCOUNT = Incident(
 
 # -- A database server diverges ----------------------------------------------------------------------------------------
 
-# The workload's own numbers are not negative.
+# The workload inserts no negative numbers, so this row cannot collide with the workload's rows.
 _WRITE_ALONE = f"INSERT INTO {PROXIED_TABLE} VALUES (-1)"
 _REBUILD = 'quorate-recover galera --rebuild "$(crm_node --name)" --yes --timeout 200'
 _READ_COPY = command_for("read_kept_copy.sh", PROXIED_TABLE)
-TWO_PRIMARY_COMPONENTS = Incident(
+TWO_PRIMARY_COMPONENTS = ScriptedIncident(
     name="two-primary-components",
     description="bootstrap a second Galera cluster by hand and write to it, until an operator rebuilds that node",
     service="galera",
@@ -141,7 +141,7 @@ TWO_PRIMARY_COMPONENTS = Incident(
     correction=_REBUILD,
     expectation=_READ_COPY,
 )
-REPLICATION_OFF = Incident(
+REPLICATION_OFF = ScriptedIncident(
     name="replication-off",
     description=(
         "switch wsrep_on off on the active database server and write to it, until an operator rebuilds that node"
@@ -152,7 +152,7 @@ REPLICATION_OFF = Incident(
     correction=_REBUILD,
     expectation=_READ_COPY,
 )
-FAILING_SST = Incident(
+FAILING_SST = ScriptedIncident(
     name="failing-sst",
     description="lock the account that donors use for an SST, and force an SST to one node",
     service="galera",
@@ -165,7 +165,7 @@ FAILING_SST = Incident(
 
 # -- HAProxy and the APIs ----------------------------------------------------------------------------------------------
 
-HUNG_PROXY = Incident(
+HUNG_PROXY = ScriptedIncident(
     name="hung-haproxy",
     description="SIGSTOP to HAProxy on one node",
     service="galera",
@@ -175,7 +175,7 @@ HUNG_PROXY = Incident(
     expectation="! pkill -0 -x --pidfile /run/chaos.pid haproxy || { echo 'HAProxy was not restarted' >&2; exit 1; }",
 )
 _NOVA_TO_DATABASE = "OUTPUT -o lo -p tcp --dport 3307 -m owner --uid-owner nova -j REJECT --reject-with tcp-reset"
-API_WITHOUT_DATABASE = Incident(
+API_WITHOUT_DATABASE = ScriptedIncident(
     name="api-without-database",
     description="reject Nova's connections to the database on one node",
     service="nova-api",
@@ -187,7 +187,7 @@ API_WITHOUT_DATABASE = Incident(
 
 # -- A node has no spare CPU time --------------------------------------------------------------------------------------
 
-BUSY_HOST = Incident(
+BUSY_HOST = ScriptedIncident(
     name="busy-host",
     description="run 14 busy processes on one node",
     service="galera",
@@ -204,7 +204,7 @@ _NOTE_ALL_PIDS = "cat /run/quorate/*.pid >/run/chaos.pid"
 _NOTHING_RESTARTED = (
     "cat /run/quorate/*.pid | cmp -s - /run/chaos.pid || { echo 'a service was restarted' >&2; exit 1; }"
 )
-UNREACHABLE_NODE = Incident(
+UNREACHABLE_NODE = ScriptedIncident(
     name="unreachable-node",
     description="drop all new TCP connections to one node",
     service="keystone",
@@ -219,7 +219,7 @@ UNREACHABLE_NODE = Incident(
 )
 _EXPORT_APACHE_PORT = "if [ -e /etc/quorate/tls/ca.pem ]; then export port=443; else export port=80; fi"
 _DASHBOARD_WITHDRAWN = "echo port $port | socat - /run/quorate/sentinel.sock | grep -q withdrawn"
-BUSY_APACHE = Incident(
+BUSY_APACHE = ScriptedIncident(
     name="busy-apache",
     description="hold 450 unfinished requests on one node's Apache",
     service="dashboard",
@@ -238,7 +238,7 @@ BUSY_APACHE = Incident(
     {_NOTHING_RESTARTED}
     """,
 )
-MISTYPED_PROBE_PATH = Incident(
+MISTYPED_PROBE_PATH = ScriptedIncident(
     name="mistyped-probe-path",
     description="give Keystone's monitor a path that does not exist",
     service="keystone",
@@ -252,7 +252,7 @@ MISTYPED_PROBE_PATH = Incident(
 
 # -- RabbitMQ ----------------------------------------------------------------------------------------------------------
 
-CRASHED_VHOST = Incident(
+CRASHED_VHOST = ScriptedIncident(
     name="crashed-vhost",
     description="crash the message store of one broker until its virtual host stays down",
     service="rabbitmq",
@@ -261,7 +261,7 @@ CRASHED_VHOST = Incident(
     cause=command_for("crash_message_store.erl"),
     expectation=command_for("await_vhost.sh"),
 )
-STOPPED_BROKER_APP = Incident(
+STOPPED_BROKER_APP = ScriptedIncident(
     name="stopped-broker-app",
     description="run rabbitmqctl stop_app on one broker",
     service="rabbitmq",
@@ -270,7 +270,7 @@ STOPPED_BROKER_APP = Incident(
     # Pacemaker may be restarting the broker.
     correction="rabbitmqctl start_app || true",
 )
-DRAINED_BROKER = Incident(
+DRAINED_BROKER = ScriptedIncident(
     name="drained-broker",
     description="run rabbitmq-upgrade drain on one broker",
     service="rabbitmq",
@@ -279,7 +279,7 @@ DRAINED_BROKER = Incident(
     correction="rabbitmq-upgrade revive || true",
     expectation=_not_restarted("rabbitmq"),
 )
-CLEANUP_AFTER_START = Incident(
+CLEANUP_AFTER_START = ScriptedIncident(
     name="cleanup-after-start",
     description="kill one broker, and clean up as advised during the first monitor after its start",
     service="rabbitmq",
@@ -290,7 +290,7 @@ CLEANUP_AFTER_START = Incident(
     {_not_restarted("rabbitmq")}
     """,
 )
-FULL_LOG_DISKS = Incident(
+FULL_LOG_DISKS = ScriptedIncident(
     name="full-log-disks",
     description="fill the file systems of MariaDB's and RabbitMQ's logs on one node, and kill both",
     service="galera",

@@ -12,10 +12,12 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from quorate.lab.guard.container import COROSYNC, Container, Program, is_exiting, processes
+from quorate.lab.guard.container import COROSYNC, Container, ProgramSelector, is_exiting, processes
 from quorate.lab.guard.mechanism import NEEDS_HOST_ACCESS, POLL_INTERVAL, Mechanism, Watch, undo_with
+from quorate.lib.system.deadline import Deadline
 
-# In microseconds. The kernel has no smaller quota, and a longer period would stop a process for longer at a time.
+# The CPU quota and period, in microseconds. The kernel has no smaller quota, and a longer period would stop a process
+# for longer at a time.
 _MIN_QUOTA = 1000
 _MIN_PERIOD = 20000
 _OOM_TIMEOUT = 20.0
@@ -36,7 +38,7 @@ def _counter(file: Path, name: str) -> int:
 
 @dataclass(frozen=True)
 class FreezeMachine(Mechanism):
-    """Freeze every process, as a hypervisor does that pauses a guest. No process can tell, and the kernel answers."""
+    """Freeze every process, as when a hypervisor pauses a guest. No process notices, and the kernel still answers."""
 
     def _file(self, container: Container) -> Path | None:
         return container.control_file("freezer", "freezer.state", "cgroup.freeze")
@@ -68,7 +70,7 @@ class LimitTasks(Mechanism):
         undo_with(undo, file.write_text, before)
 
         def refusals() -> int:
-            # In version 1, a refusal counts only in the cgroup of the unit that forks.
+            # In cgroup v1, a refused fork is counted only in the cgroup of the unit that forks.
             return sum(_counter(found, "max") for found in file.parent.rglob(events.name))
 
         earlier = refusals()
@@ -77,17 +79,17 @@ class LimitTasks(Mechanism):
 
 @dataclass(frozen=True)
 class LimitCpu(Mechanism):
-    """Give the processes of *programs* a *share* of one core together. Their new children share it too.
+    """Give the processes of *programs* a *share* of one core together. Their new children count towards the same limit.
 
-    Without *programs*, that applies to every process except Corosync.
+    Without *programs*, the limit applies to every process except Corosync.
     """
 
     share: float
-    programs: tuple[Program, ...] = ()
+    programs: tuple[ProgramSelector, ...] = ()
 
     def _file(self, container: Container) -> Path | None:
         file = container.control_file("cpu", "cpu.cfs_quota_us", "cpu.max")
-        # In version 2, the limits go to the cgroups of systemd's units.
+        # In cgroup v2, the limits are set on the cgroups of systemd's units.
         lacks_units = file and file.name == "cpu.max" and not (file.parent / "system.slice").is_dir()
         return None if lacks_units else file
 
@@ -111,19 +113,22 @@ class LimitCpu(Mechanism):
         return Watch(has_effect=lambda: _counter(group / "cpu.stat", "nr_throttled") > 0, remains=group.exists)
 
     def _limit_units(self, root: Path, undo: ExitStack, chosen: Collection[int], limit: str) -> Watch:
-        """In version 2, a process that gets a cgroup of its own leaves its unit. So the limit goes to the unit."""
+        """Set the limit on the processes' units.
+
+        In cgroup v2, a process that gets its own cgroup would leave its unit.
+        """
         if self.programs:
             groups = {_unit_cgroup(pid, root) for pid in chosen}
         else:
             groups = {root / "system.slice"}
-            # systemd keeps following the main process of Corosync's unit.
+            # Exempt Corosync by moving it to another cgroup. systemd still tracks the main process of Corosync's unit.
             if spared := [pid for pid, command in processes(root).items() if command == COROSYNC]:
                 _move(spared, _own_cgroup(undo, root, origin=_unit_cgroup(min(spared), root)))
         for group in groups:
             undo_with(undo, (group / "cpu.max").write_text, "max")
 
         def renew() -> None:
-            # systemd disables the controller again when it reloads. As in version 1, a restarted service has no limit.
+            # systemd disables the controller again when it reloads. As in cgroup v1, a restarted service has no limit.
             if not self.programs or not all(map(is_exiting, chosen)):
                 for group in groups:
                     _set_cpu_max(root, group, limit)
@@ -142,12 +147,14 @@ class LimitCpu(Mechanism):
 
 @dataclass(frozen=True)
 class ExhaustMemory(Mechanism):
-    """Deny new memory to the processes of *programs*, until the OOM killer has ended one. No other process lacks any.
+    """Deny new memory to the processes of *programs*, until the OOM killer has ended one of those processes.
 
-    In version 2, a process cannot get a limit of its own without leaving its systemd unit.
+    Other processes are not affected.
+
+    In cgroup v2, a process cannot get a limit of its own without leaving its systemd unit.
     """
 
-    programs: tuple[Program, ...]
+    programs: tuple[ProgramSelector, ...]
 
     def _file(self, container: Container) -> Path | None:
         return container.control_file("memory", "memory.limit_in_bytes")
@@ -164,11 +171,11 @@ class ExhaustMemory(Mechanism):
             undo_with(at_once, (group / file.name).write_text, "-1")
             (group / file.name).write_text("0")
             _move(container.select(self.programs), group)
-            deadline = time.monotonic() + _OOM_TIMEOUT
-            while not _counter(group / "memory.oom_control", "oom_kill"):
-                if time.monotonic() > deadline:
-                    raise OSError(f"the kernel killed no process within {_OOM_TIMEOUT:.0f} s")
-                time.sleep(POLL_INTERVAL)
+            for _ in Deadline(time, _OOM_TIMEOUT).polls(POLL_INTERVAL):
+                if _counter(group / "memory.oom_control", "oom_kill"):
+                    break
+            else:
+                raise OSError(f"the kernel killed no process within {_OOM_TIMEOUT:.0f} s")
         return Watch(has_effect=lambda: True, remains=group.exists)
 
 
@@ -177,7 +184,7 @@ def _set_cpu_max(root: Path, group: Path, limit: str) -> None:
     if not file.exists():
         for parent in reversed(group.relative_to(root).parents):
             (root / parent / "cgroup.subtree_control").write_text("+cpu")
-    # Each write begins a new period, with a full quota.
+    # Each write to this file begins a new period, with a full quota.
     if file.read_text().strip() != limit:
         file.write_text(limit)
 

@@ -13,11 +13,11 @@ from pathlib import Path
 CGROUPS = Path("/sys/fs/cgroup")
 COROSYNC = "corosync"
 _PF_EXITING = 0x4
-"""From linux/sched.h."""
+"""The process flag PF_EXITING, from linux/sched.h."""
 
 
 @dataclass(frozen=True)
-class Program:
+class ProgramSelector:
     """Selects the processes that have one of the names *commands*, and that belong to *user* if that is set."""
 
     commands: tuple[str, ...]
@@ -42,7 +42,7 @@ class Container:
         return None
 
     def control_file(self, controller: str, version_1: str, version_2: str = "") -> Path | None:
-        """Return the file of *controller* with one of these names, or None if there is none that we may change."""
+        """Return the control file of *controller* with one of these names, or None if we may change no such file."""
         for folder, name in ((self.cgroup(controller), version_1), (self.cgroup(""), version_2)):
             if folder and name and os.access(folder / name, os.W_OK):
                 return folder / name
@@ -50,7 +50,7 @@ class Container:
 
     @property
     def is_accessible(self) -> bool:
-        """Whether we are root on the container's host."""
+        """Whether this program runs as root on the container's host."""
         return os.geteuid() == 0 and self.control_file("pids", "cgroup.procs", "cgroup.procs") is not None
 
     def process_cgroup(self) -> Path:
@@ -59,11 +59,11 @@ class Container:
             return file.parent
         raise OSError("the node is powered off")
 
-    def select(self, programs: Collection[Program]) -> set[int]:
-        """Return the host's pids of the processes of *programs*. Raises OSError if there is none.
+    def select(self, programs: Collection[ProgramSelector]) -> set[int]:
+        """Return the host's pids of the processes of *programs*. Raises OSError if no process matches.
 
-        Without *programs*, select all but Corosync. It has real-time priority and locked memory, and so outlives most
-        illnesses of a machine.
+        Without *programs*, select all but Corosync. Corosync has real-time priority and locked memory, so it keeps
+        working through most faults of a machine.
         """
         commands = processes(self.process_cgroup())
         if not programs:
@@ -122,6 +122,7 @@ def is_exiting(pid: int) -> bool:
         pending = int(_status(pid, "ShdPnd"), 16)
     except OSError:
         return True
-    # Under a CPU limit, a process can wait long before it acts on SIGKILL. Fencing must not wait for that.
+    # Under a CPU limit, a process can wait long before it acts on SIGKILL. Fencing must not wait for the process to
+    # exit.
     is_killed = pending & (1 << (signal.SIGKILL - 1))
     return bool(flags & _PF_EXITING or is_killed)

@@ -11,7 +11,7 @@ from pathlib import Path
 from quorate.lab.guard.container import Container
 from quorate.lab.guard.mechanism import Mechanism, Watch, undo_with
 
-# From linux/fs.h.
+# The ioctl numbers from linux/fs.h.
 FIFREEZE = 0xC0045877
 FITHAW = 0xC0045878
 
@@ -42,7 +42,7 @@ class FreezeDisk(Mechanism):
 
 @dataclass(frozen=True)
 class ThrottleDisk(Mechanism):
-    """Allow the node so many *writes* per second to *device*, which is given as ``MAJOR:MINOR``."""
+    """Allow the node *writes* write operations per second to *device*, which is given as ``MAJOR:MINOR``."""
 
     device: str
     writes: int

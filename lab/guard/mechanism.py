@@ -12,7 +12,7 @@ from typing import ClassVar
 from quorate.lab.guard.container import Container
 
 POLL_INTERVAL = 0.1
-"""Seconds between two looks at a fault that is held."""
+"""Seconds between two checks of a fault that is held."""
 NEEDS_HOST_ACCESS = "this requires root and a local Docker engine"
 
 
@@ -21,8 +21,8 @@ class Watch:
     """How a guard follows the fault that it has caused. Each function may raise OSError while the node is off.
 
     Attributes:
-        has_effect: Whether the kernel shows an effect, such as a dropped packet. It is asked until it is true once.
-        remains: Whether the kernel still shows the fault. It is asked after the undo.
+        has_effect: Whether the kernel shows an effect, such as a dropped packet. The guard polls this until it is true.
+        remains: Whether the kernel still shows the fault. The guard checks this after the undo.
         renew: Is called regularly to keep the fault in place.
     """
 
@@ -43,11 +43,11 @@ class Mechanism(ABC):
 
     @abstractmethod
     def cause(self, container: Container, undo: ExitStack) -> Watch:
-        """Cause the fault, and register in *undo* what ends it. Raises OSError."""
+        """Cause the fault, and register the steps that end the fault in *undo*. Raises OSError."""
 
 
 def undo_with(undo: ExitStack, step: Callable[..., object], *arguments: object) -> None:
-    """Register a *step* that may find nothing left to undo: processes, links and cgroups go with their container."""
+    """Register an undo *step* whose target may be gone. Processes, links and cgroups disappear with their container."""
 
     def attempt() -> None:
         with suppress(OSError):

@@ -22,7 +22,7 @@ def _run_in(container: Container, *argv: str, stdin: str = "") -> str:
 
 @dataclass(frozen=True)
 class LimitBandwidth(Mechanism):
-    """Let the node send so many *kilobits* per second through *interface*."""
+    """Let the node send at most *kilobits* per second through *interface*."""
 
     interface: str
     kilobits: float
@@ -74,7 +74,7 @@ class RemoveInterface(Mechanism):
 
 @dataclass(frozen=True)
 class ReservePorts(Mechanism):
-    """Leave the node no ephemeral port, so that it can open no connection. Existing and incoming ones work."""
+    """Reserve all ephemeral ports, so that the node can open no connection. Existing and incoming connections work."""
 
     def cause(self, container: Container, undo: ExitStack) -> Watch:
         inside = partial(_run_in, container)

@@ -1,4 +1,7 @@
-"""Stop or kill the processes of a node, or deny them files. :meth:`Container.select` explains *programs*."""
+"""Stop or kill the processes of a node, or limit their open files.
+
+:meth:`Container.select` explains *programs*.
+"""
 
 from __future__ import annotations
 
@@ -9,15 +12,15 @@ from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from quorate.lab.guard.container import Container, Program, is_exiting, is_stopped, owner, processes
+from quorate.lab.guard.container import Container, ProgramSelector, is_exiting, is_stopped, owner, processes
 from quorate.lab.guard.mechanism import Mechanism, Watch, run, undo_with
 
 
 @dataclass(frozen=True)
 class StopProcesses(Mechanism):
-    """Send SIGSTOP. That also stops systemd, because the signal comes from outside its namespace."""
+    """Send SIGSTOP. The signal also stops systemd, because the signal comes from outside its namespace."""
 
-    programs: tuple[Program, ...] = ()
+    programs: tuple[ProgramSelector, ...] = ()
 
     def cause(self, container: Container, undo: ExitStack) -> Watch:
         stopped: set[int] = set()
@@ -25,7 +28,7 @@ class StopProcesses(Mechanism):
         while running := container.select(self.programs) - stopped:
             for pid in sorted(running):
                 with suppress(ProcessLookupError):
-                    # Unlike a pid, the descriptor cannot come to mean another process.
+                    # A pid can be reused by another process, but a pidfd always refers to the same process.
                     descriptor = os.pidfd_open(pid)
                     signal.pidfd_send_signal(descriptor, signal.SIGSTOP)
                     undo_with(undo, signal.pidfd_send_signal, descriptor, signal.SIGCONT)
@@ -41,7 +44,7 @@ class StopProcesses(Mechanism):
 class KillProcesses(Mechanism):
     """Send SIGKILL once."""
 
-    programs: tuple[Program, ...]
+    programs: tuple[ProgramSelector, ...]
 
     def cause(self, container: Container, undo: ExitStack) -> Watch:
         killed = container.select(self.programs)
@@ -55,14 +58,14 @@ class KillProcesses(Mechanism):
 class LimitFiles(Mechanism):
     """Lower each process's limit on open files to the number that it has open. Its new children inherit the limit."""
 
-    programs: tuple[Program, ...]
+    programs: tuple[ProgramSelector, ...]
 
     def cause(self, container: Container, undo: ExitStack) -> Watch:
         cgroup = container.process_cgroup()
         original_by_lowered: dict[int, int] = {}
 
         def limited() -> dict[int, int]:
-            """Return the limit that each process with a lowered one had before."""
+            """Return the original limit of each process whose limit has been lowered."""
             limits = {pid: _file_limit(pid) for pid in processes(cgroup)}
             return {pid: original_by_lowered[now] for pid, now in limits.items() if now in original_by_lowered}
 
@@ -76,7 +79,8 @@ class LimitFiles(Mechanism):
             with suppress(FileNotFoundError):
                 lowered = len(os.listdir(f"/proc/{pid}/fd"))
                 original = _file_limit(pid)
-                # The undo recognises a child by its limit, so each lowered limit must stand for one original.
+                # The undo recognises a child process by its lowered limit, so each lowered limit must map to one
+                # original limit.
                 while lowered in others or original_by_lowered.get(lowered, original) != original:
                     lowered -= 1
                 original_by_lowered[lowered] = original
@@ -93,7 +97,7 @@ def _file_limit(pid: int) -> int:
 
 
 def _set_file_limit(pid: int, limit: int) -> None:
-    """Set the soft limit as the owner of *pid*, who needs no capability for that. The process may have exited."""
+    """Set the soft limit as the owner of *pid*, because the owner needs no capability. The process may have exited."""
     with suppress(OSError):
         user, group = owner(pid)
         run("prlimit", f"--pid={pid}", f"--nofile={limit}:", user=user, group=group)

@@ -2,6 +2,6 @@
 
 HELD = "held"
 NO_EFFECT = 3
-"""The fault has ended, and the kernel never showed an effect of it."""
+"""The exit code if the fault has ended, and the kernel never showed an effect of the fault."""
 REMAINS = 4
-"""The kernel still shows the fault after its undo."""
+"""The exit code if the kernel still shows the fault after the undo."""

@@ -19,7 +19,7 @@ _TIMEOUT = 30.0
 
 
 class NoEffect(Failed):
-    """The fault was caused and has ended, but it hit nothing. For example, no packet matched its rule."""
+    """The fault was caused and has ended, but it had no effect. For example, no packet matched its rule."""
 
 
 @contextmanager
@@ -58,7 +58,7 @@ def _start(request: bytes, pass_fds: tuple[int, ...]) -> subprocess.Popen[bytes]
     assert guard.stdout is not None
     guard.stdin.write(request)
     if not select.select([guard.stdout], [], [], _TIMEOUT)[0]:
-        # It then ends the fault as soon as it has caused it. It must never be killed.
+        # With its input closed, the guard ends the fault as soon as it has caused the fault. Never kill a guard.
         guard.stdin.close()
         raise Failed(f"the fault did not take effect within {_TIMEOUT:.0f} s")
     if (first := guard.stdout.readline()).strip() != HELD.encode():

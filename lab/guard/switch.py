@@ -1,7 +1,8 @@
 """Faults of the switch port on which a node has its own *address*. They last through a reboot.
 
 The port is the host's end of the node's veth pair. A packet that is dropped there gives its sender no error, and the
-node's own firewall cannot undo that. A node that reboots gets its new port broken before any service starts.
+node's own firewall cannot prevent the drop. If a node reboots, the fault is applied to its new port before any service
+starts.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ _IFF_UP = 0x1
 
 
 class _SwitchPort:
-    """Each boot of the container creates a new port."""
+    """The host's end of a node's veth pair. Each boot of the container creates a new port."""
 
     def __init__(self, container: Container, address: str) -> None:
         self._cgroup = container.process_cgroup()
@@ -32,7 +33,7 @@ class _SwitchPort:
         self._pid = 0
 
     def exists(self) -> bool:
-        """Return whether the port belongs to the current boot. That of an earlier one can linger for minutes."""
+        """Return whether the port belongs to the current boot. The port of an earlier boot can remain for minutes."""
         return bool(self._name) and not is_exiting(self._pid) and (_INTERFACES / self._name).exists()
 
     def name(self) -> str:
@@ -87,7 +88,10 @@ class PullCable(Mechanism):
 
 @dataclass(frozen=True)
 class DropPackets(Mechanism):
-    """Drop a *share* of the frames that fit one of the nftables expressions *matches*. An empty one fits all."""
+    """Drop a *share* of the frames that fit one of the nftables expressions *matches*.
+
+    An empty expression matches all frames.
+    """
 
     address: str
     matches: tuple[str, ...] = ("",)
@@ -121,7 +125,7 @@ class DropPackets(Mechanism):
     def _ruleset(self, table: str, port: str) -> str:
         sampling = f"numgen random mod 1000 < {round(1000 * self.share)}" if self.share < 1 else ""
         lines = [f"add table {table}", f"add counter {table} dropped"]
-        # What leaves the port arrives at the node.
+        # A frame that leaves the port arrives at the node.
         for hook, is_wanted in (("egress", self.inbound), ("ingress", self.outbound)):
             if is_wanted:
                 chain = f"{table} {hook}_{port}"

@@ -110,7 +110,7 @@ def hosts_lines(sources: Sources) -> list[str]:
     urls = (sources.archive, sources.security, *dict(sources.options).values())
     lines = []
     for name in sorted({urlsplit(url).hostname or "" for url in urls} - {""}):
-        # Behind a proxy, only the proxy may be able to resolve a repository.
+        # With an HTTP proxy, this host may be unable to resolve a repository's name.
         with suppress(OSError):
             lines.append(f"{socket.gethostbyname(name)} {name}")
     return lines

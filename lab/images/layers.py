@@ -154,7 +154,7 @@ def ensure_hypervisor(client: docker.DockerClient, release: int = paths.DEFAULT_
 
 
 def ensure_power(client: docker.DockerClient, progress: Progress | None = None) -> str:
-    """Like :func:`ensure`, for a simulated BMC or PDU. It is the same whichever release the nodes have."""
+    """Like :func:`ensure`, for a simulated BMC or PDU. The image does not depend on the nodes' release."""
     release = paths.DEFAULT_RELEASE
     sources = apt.machine_sources(release)
     return _ensure_chain(client, _chain(_POWER_LAYERS, release, sources), release, sources, progress or Progress())

@@ -1,6 +1,7 @@
 """Compile MySQL NDB Cluster in a container and keep its archive in an image, which all checkouts share.
 
-The build takes about 12 minutes of CPU time, so it runs only for NDB labs, and other labs do not prune the image.
+The build takes about 12 minutes of CPU time, so the build runs only for NDB labs, and other labs do not prune the
+image.
 """
 
 from __future__ import annotations
@@ -24,11 +25,14 @@ from quorate.lab.images.buildlog import BuildLog
 from quorate.lib.errors import Failed
 
 PREFIX_LABEL = "quorate.prefix"
-"""Label of these images. It differs from the layers' label, so that pruning outdated layers keeps them."""
+"""Label of these images. It differs from the layers' label, so that pruning outdated layers keeps these images."""
 PROGRAM = paths.IMAGE / "mysql-cluster" / "build"
 _ARCHIVE = "mysql-cluster.tar.gz"
 _BUILD_RELEASE = 12
-"""The archive has its own libraries, so one build serves all releases."""
+"""The Debian release on which the archive is built.
+
+The archive has its own libraries, so one build serves all releases.
+"""
 _BUILD_OUTPUT_TIMEOUT = 3600
 """Seconds that the build may run without output on a busy host."""
 _TARGET = re.compile(r"\[(\d+)/(\d+)\] ")

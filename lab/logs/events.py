@@ -219,7 +219,10 @@ def _pacemakerd(line: Line) -> Iterator[Event]:
 
 
 def _setting(wall: float, nvpair_id: str, setting: str, value: str, ids: Mapping[str, str]) -> Event:
-    """Return the event for a changed *setting*. Its id shows whether it is on the cluster, a node or a resource."""
+    """Return the event for a changed *setting*.
+
+    The nvpair's id shows whether the setting is on the cluster, a node or a resource.
+    """
     owner = nvpair_id.removesuffix(f"-{setting}")
     match = re.fullmatch(r"(?:nodes|status)-(\d+)", owner)
     node = ids.get(match[1], match[1]) if match else ""
@@ -235,7 +238,7 @@ _FORMED = re.compile(r"A new membership \((\S+?)\) was formed")
 
 
 @dataclass(frozen=True)
-class View:
+class CorosyncMembership:
     """A new Corosync membership, identified by its *ring* id, as logged by the node *observer*."""
 
     wall: float
@@ -246,7 +249,7 @@ class View:
     left: frozenset[str]
 
 
-def views(log: Iterable[Line], ids: Mapping[str, str]) -> Iterator[View]:
+def views(log: Iterable[Line], ids: Mapping[str, str]) -> Iterator[CorosyncMembership]:
     """Yield the membership changes in one node's Corosync log."""
     parts: dict[str, frozenset[str]] = {}
     for line in log:
@@ -255,7 +258,7 @@ def views(log: Iterable[Line], ids: Mapping[str, str]) -> Iterator[View]:
         elif match := _FORMED.match(line.message):
             empty: frozenset[str] = frozenset()
             node_sets = (parts.get(part, empty) for part in ("members", "joined", "left"))
-            yield View(line.wall, line.node, match[1], *node_sets)
+            yield CorosyncMembership(line.wall, line.node, match[1], *node_sets)
             parts = {}
 
 
@@ -272,12 +275,13 @@ def quorum_events(log: Iterable[Line]) -> Iterator[Event]:
             yield Event(line.wall, DAEMON, line.node, "Corosync starts")
 
 
-def membership_events(memberships: Sequence[View]) -> Iterator[Event]:
+def membership_events(memberships: Sequence[CorosyncMembership]) -> Iterator[Event]:
     """Derive join and leave events from the membership changes logged by all nodes.
 
-    When partitions merge, the smaller one is reported as joining. When they split, the smaller one is reported as lost.
+    When partitions merge, the smaller partition is reported as joining. When the cluster splits, the smaller partition
+    is reported as lost.
     """
-    rings: dict[str, list[View]] = defaultdict(list)
+    rings: dict[str, list[CorosyncMembership]] = defaultdict(list)
     for view in sorted(memberships, key=lambda view: view.wall):
         rings[view.ring].append(view)
     for group in rings.values():
@@ -336,7 +340,7 @@ def read_events(
     """
     ids = {str(number): name for number, name in enumerate(nodes, 1)}
     events: list[Event] = []
-    memberships: list[View] = []
+    memberships: list[CorosyncMembership] = []
     for text, ahead in zip(texts, chain(offsets, repeat(0.0)), strict=False):
         events += pacemaker_events(lines(text.get(PACEMAKER, ""), _PACEMAKER_LINE, since, ahead), ids)
         corosync_lines = list(lines(text.get(COROSYNC, ""), _COROSYNC_LINE, since, ahead))

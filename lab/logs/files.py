@@ -11,7 +11,8 @@ from quorate.lab.cluster.power import RUNNING
 if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
 
-# Bytes. More would exceed what one command may print, and all logs of the node would be lost.
+# The most bytes that are read from one log. A larger read would exceed the output limit of one command, and all logs of
+# the node would be lost.
 _MAX_FILE = 24 << 20
 _MAX_TOTAL = 48 << 20
 

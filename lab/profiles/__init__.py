@@ -1,4 +1,7 @@
-"""Lab profiles: additions to a topology that are kept here as ``NAME.yaml``. Each includes the ones before it."""
+"""Lab profiles: additions to a topology that are kept here as ``NAME.yaml``.
+
+Each profile includes the earlier profiles.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +43,7 @@ def merged(text: str, additions: list[str]) -> str:
     """Return the topology *text* with *additions* merged into it, as one document that a lab can save."""
     if not additions:
         return text
-    # Nodes keep the spelling of each scalar. Loading the values would turn the key `on` into a boolean.
+    # YAML nodes keep the spelling of each scalar. Loading the values would turn the key `on` into a boolean.
     documents = (node for source in (text, *additions) for node in yaml.compose_all(source))
     return str(yaml.serialize(reduce(_merge, documents)))
 

@@ -102,7 +102,7 @@ class Pair:
 
 @dataclass(frozen=True)
 class Side:
-    """One of the two reports. *only* names the scenarios that the other one lacks."""
+    """One of the two reports. *only* names the scenarios that the other report lacks."""
 
     folder: str
     header: Header
@@ -157,7 +157,10 @@ def _read_rounds(folder: Path) -> list[Report]:
 
 
 def _restricted(report: Report, workloads: Collection[str]) -> Report:
-    """Return *report* with only what it says about *workloads*. The recovery of a peer's lab is not the peer's work."""
+    """Return *report* with only the results for *workloads*.
+
+    Omit the recovery times, because Pacemaker recovers a lab that runs an alternative such as keepalived.
+    """
     checkers = {*workloads, *(Availability(workload).name for workload in workloads)}
     entries = []
     for entry in report.entries:
@@ -208,7 +211,10 @@ def _total(values: Sequence[float | None]) -> float | None:
 
 
 def _median(values: Sequence[float | None]) -> float | None:
-    """A missing value counts as the worst, because a round that never recovered must not improve the result."""
+    """Return the median of *values*.
+
+    A missing value counts as the worst value, because a round that never recovered must not improve the result.
+    """
     median = statistics.median(math.inf if value is None else value for value in values)
     return median if math.isfinite(median) or math.inf in values else None
 
@@ -229,7 +235,7 @@ def _measurements(entry: Entry) -> Iterator[tuple[str, str, float | None]]:
     for stats in entry.workloads:
         yield f"{stats.workload}: failover time", SECONDS, stats.failover_time if stats.judged else None
         yield f"{stats.workload}: return time", SECONDS, stats.return_time if stats.judged else None
-        yield f"{stats.workload}: bad requests", COUNT, stats.bad
+        yield f"{stats.workload}: bad requests", COUNT, None if stats.outage else stats.bad
         yield f"{stats.workload}: p95 before", LATENCY, stats.before.p95
         yield f"{stats.workload}: p95 during", LATENCY, stats.during.p95
         yield f"{stats.workload}: p99 during", LATENCY, stats.during.p99

@@ -8,14 +8,17 @@ from collections.abc import Iterator, Mapping, Sequence
 from quorate.lab.checkers.availability import Availability
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
 from quorate.lab.checkers.failover import GOAL
-from quorate.lab.checkers.recovery import Fencing, Recovery
+from quorate.lab.checkers.recovery import FencingChecker, Recovery
 from quorate.lab.logs.events import FAILED, FENCING
 from quorate.lab.report.formatting import count, duration, listed, seconds
 from quorate.lab.report.model import PLACEMENT, Entry, Report, Weakness
 from quorate.lab.workloads.rpc import STOCK_RPC
 
 _SERVICES = {"queue": "rabbitmq", "rpc": "rabbitmq", "sql": "galera"}
-"""The service of the workloads whose names begin like this. The others are named after their service."""
+"""The service of each workload, by the prefix of the workload's name.
+
+The other workloads are named after their service.
+"""
 _VIOLATIONS = {
     "rabbitmq": "The queue had no synchronised replica, or a broker confirmed messages while it was cut off. Check "
     "the queue type, the ha-mode policy and cluster_partition_handling.",
@@ -40,7 +43,7 @@ def conclusion(report: Report) -> str:
     if known:
         reasons.append(f"It has {count(len(known), 'known failure')}: {listed(known)}.")
     if unproven := [entry.name for entry in entries if not entry.expected and entry.name not in failed]:
-        reasons.append(f"Nothing was proved by {listed(unproven)}.")
+        reasons.append(f"Inconclusive: {listed(unproven)}.")
     if report.weaknesses:
         reasons.append(f"Its configuration has {count(len(report.weaknesses), 'weak point')}.")
     if report.unfinished:
@@ -49,7 +52,7 @@ def conclusion(report: Report) -> str:
     if reasons:
         verdict = "The cluster did not pass." if failed or report.weaknesses else "The result is unknown."
     sentences = [" ".join([verdict, *reasons]), _recoveries(entries)]
-    # An unknown verdict may have left writes unchecked.
+    # A scenario with an unknown verdict may not have checked its writes.
     checked = count(sum(entry.written for entry in entries if entry.value != UNKNOWN), "acknowledged write")
     if any(entry.lost is not None and entry.value != UNKNOWN for entry in entries):
         sentences.append(f"Of {checked} that were checked, it lost {sum(entry.lost or 0 for entry in entries):,}.")
@@ -63,7 +66,10 @@ def conclusion(report: Report) -> str:
 
 
 def _failover_times(entries: Sequence[Entry]) -> Iterator[str]:
-    """Yield a line for the scenarios of each limit, and then those about the goal, the returns and stray errors."""
+    """Yield one line for the scenarios of each limit.
+
+    Then yield lines about the goal, return times and stray errors.
+    """
     measured = [entry for entry in entries if entry.judged]
     for limit in sorted({entry.limit for entry in measured}, key=lambda limit: limit or math.inf):
         yield _within_limit([entry for entry in measured if entry.limit == limit], limit)
@@ -110,7 +116,10 @@ def _within_limit(entries: Sequence[Entry], limit: float | None) -> str:
 
 
 def _recoveries(entries: Sequence[Entry]) -> str:
-    """A run that ended before the recovery's timeout, as after Ctrl-C, does not show a failure to recover."""
+    """Describe the recoveries.
+
+    A run that ended before the recovery's timeout, as after Ctrl-C, is no failed recovery.
+    """
     injected = [entry for entry in entries if entry.injected]
     unknown = [entry.name for entry in injected if entry.all_recovered_s is None and entry.value == UNKNOWN]
     sentences = []
@@ -146,7 +155,7 @@ def _cause_in_cluster(entry: Entry, weaknesses: Sequence[Weakness]) -> str:
     violated = [_service(name) for name in workloads if name in invalid]
     unavailable = [stats for stats in entry.workloads if Availability(stats.workload).name in invalid]
     interrupted = [_service(stats.workload) for stats in unavailable]
-    subjects = {*violated, *interrupted, *(["fencing"] if Fencing().name in invalid else [])}
+    subjects = {*violated, *interrupted, *(["fencing"] if FencingChecker().name in invalid else [])}
     if interrupted:
         subjects.add(PLACEMENT)
     if known := [weakness.message for weakness in weaknesses if weakness.subject in subjects]:
@@ -178,7 +187,7 @@ def _cause_in_cluster(entry: Entry, weaknesses: Sequence[Weakness]) -> str:
 
 def _failed_fencing(entry: Entry) -> list[str]:
     if entry.fault.startswith(("pull-plug", "remove-machine")):
-        return []  # that is part of the fault
+        return []  # failed fencing is part of these faults
     return [event.text for event in entry.events if event.kind == FAILED and event.text.startswith(FENCING)]
 
 

@@ -13,7 +13,7 @@ from quorate.lab.report import svg
 from quorate.lab.report.axis import Axis
 from quorate.lab.report.formatting import failover, latency, since
 from quorate.lab.report.model import WorkloadStats
-from quorate.lab.report.svg import Shape, num
+from quorate.lab.report.svg import SvgShape, num
 
 # Maximum bar height in pixels above and below the baseline.
 UP = 34.0
@@ -21,7 +21,7 @@ DOWN = 18.0
 HEIGHT = UP + DOWN + 14.0
 _MIN_BUCKET_WIDTH = 4.0
 _MIN_ERROR_HEIGHT = 3.0
-"""Pixels, so that a single error is visible."""
+"""The minimum height of an error bar in pixels, so that a single error is visible."""
 # Range of the logarithmic latency scale in seconds.
 _FASTEST = 0.001
 _SLOWEST = 30.0
@@ -66,7 +66,7 @@ def _bucketize(ops: Sequence[Op], axis: Axis) -> list[Bucket]:
     return buckets
 
 
-def lane(stats: WorkloadStats, ops: Sequence[Op], axis: Axis, top: float, *, fault_at: float) -> Iterator[Shape]:
+def lane(stats: WorkloadStats, ops: Sequence[Op], axis: Axis, top: float, *, fault_at: float) -> Iterator[SvgShape]:
     """Draw the lane of one workload, starting *top* px from the top. The fault took effect at run time *fault_at*."""
     base = top + UP + 4
     buckets = _bucketize(ops, axis)
@@ -94,7 +94,7 @@ def lane(stats: WorkloadStats, ops: Sequence[Op], axis: Axis, top: float, *, fau
         )
 
 
-def _bars(buckets: Sequence[Bucket], axis: Axis, base: float, scale: float) -> Iterator[Shape]:
+def _bars(buckets: Sequence[Bucket], axis: Axis, base: float, scale: float) -> Iterator[SvgShape]:
     ok = []
     failed = []
     unknown = []
@@ -119,7 +119,7 @@ def _bars(buckets: Sequence[Bucket], axis: Axis, base: float, scale: float) -> I
             yield svg.path(style, "".join(parts))
 
 
-def _latency(buckets: Sequence[Bucket], axis: Axis, base: float) -> Iterator[Shape]:
+def _latency(buckets: Sequence[Bucket], axis: Axis, base: float) -> Iterator[SvgShape]:
     """Draw the highest latency of each bucket as a line, interrupted at empty buckets."""
     parts: list[str] = []
     pen_down = False
@@ -139,7 +139,7 @@ def _latency(buckets: Sequence[Bucket], axis: Axis, base: float) -> Iterator[Sha
         yield svg.text("side", latency(slowest), axis.right + 6, base + 2)
 
 
-def _failover(stats: WorkloadStats, fault_at: float, axis: Axis, base: float) -> Iterator[Shape]:
+def _failover(stats: WorkloadStats, fault_at: float, axis: Axis, base: float) -> Iterator[SvgShape]:
     """Draw a labelled bracket over the failover time."""
     left = axis.x(fault_at)
     right = axis.x(fault_at + stats.failover_time)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 from math import inf, isfinite
@@ -12,8 +11,10 @@ from typing import Any
 
 import msgspec
 
+from quorate.cib.formats.files import write_atomically
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID, Verdict, worst
 from quorate.lab.checkers.failover import DEADLINE, GOAL
+from quorate.lab.report import format_1
 from quorate.lab.workloads.rpc import STOCK_RPC
 from quorate.lib.errors import Failed, Problem
 
@@ -48,7 +49,8 @@ class Header:
     """The environment of a run.
 
     *date* is ISO 8601 in UTC. *commit* is empty outside a Git checkout. *versions* are those of the nodes' packages.
-    *agents* maps each service to its resource agent (``class:provider:type``). *peer* stood in for Quorate, if set.
+    *agents* maps each service to its resource agent (``class:provider:type``). *peer* names the alternative, such as
+    keepalived, that replaced Quorate in this run, if any.
     """
 
     date: str
@@ -63,7 +65,7 @@ class Header:
 
     @property
     def peer_note(self) -> str:
-        """What a reader must know about the peer, or an empty string."""
+        """What a reader must know about the alternative that replaced Quorate in this run, or an empty string."""
         if not self.peer:
             return ""
         return (
@@ -91,15 +93,30 @@ class Latencies:
 
 
 @dataclass(frozen=True)
+class Outage:
+    """The measure of an outage in a report of format 1, which has no failover time.
+
+    *downtime* is the seconds from the first error to the last. *gap* is the longest time (s) without a success, which
+    began *gap_at* seconds after the start of the run.
+    """
+
+    downtime: float
+    gap: float
+    gap_at: float
+
+
+@dataclass(frozen=True)
 class WorkloadStats:
     """The availability of one workload.
 
     Attributes:
         requests: All operations of the run.
         failed, unknown: The operations since the fault that failed, and that are indeterminate.
-        judged: The requests since the fault on which the failover time rests. Without any, nothing was measured.
-        slow, bad, stray: Those of them that were slow, that were bad, and that were bad but are tolerated.
+        judged: The requests since the fault on which the failover time rests. Without such requests, nothing was
+            measured.
+        slow, bad, stray: The judged requests that were slow, that were bad, and that were bad but are tolerated.
         failover_s, return_s: The times of the worst client. None if its requests did not become good again.
+        outage: Only in a report of format 1, which has no judged requests.
     """
 
     workload: str
@@ -116,6 +133,7 @@ class WorkloadStats:
     before: Latencies
     during: Latencies
     after: Latencies
+    outage: Outage | None = None
 
     @property
     def errors(self) -> int:
@@ -160,7 +178,7 @@ class Entry:
         fault_at: When the fault took effect, in seconds since *began*. The failover time counts from here.
         limit: The limit in seconds for the failover time and the return time, or None.
         deadline, per_node, everywhere: As in the scenario.
-        known_failure: What is known about this failure, if it is a known one.
+        known_failure: What is known about this failure, if it is a listed known failure.
         rebooted: The nodes that were rebooted, by the fault or by the cluster. None if that was not recorded.
     """
 
@@ -205,7 +223,7 @@ class Entry:
 
     @property
     def judged(self) -> tuple[WorkloadStats, ...]:
-        """The workloads that were measured, without the one that runs only for comparison."""
+        """The workloads that were measured, without the workload that runs only for comparison."""
         if not self.injected:
             return ()
         return tuple(stats for stats in self.workloads if stats.judged and stats.workload != STOCK_RPC)
@@ -267,7 +285,10 @@ class Weakness:
 
 @dataclass(frozen=True)
 class Report:
-    """*skipped* has the reason for each scenario that could not run. The run ended before those in *unfinished*."""
+    """A report of one run.
+
+    *skipped* has the reason for each scenario that could not run. The run ended before the scenarios in *unfinished*.
+    """
 
     header: Header
     entries: tuple[Entry, ...]
@@ -294,7 +315,7 @@ def write_report(folder: Path, report: Report) -> Path:
     """Write ``report.json`` in *folder* atomically and return its path. Raises :class:`Failed`."""
     document = _to_json({"format": FORMAT, **asdict(report)})
     text = json.dumps(document, indent=1, ensure_ascii=True, allow_nan=False) + "\n"
-    return write_atomically(folder / FILE, text)
+    return save(folder / FILE, text)
 
 
 def _to_json(value: Any) -> Any:
@@ -310,15 +331,12 @@ def _to_json(value: Any) -> Any:
     return value if value is None or isinstance(value, str | int) else str(value)
 
 
-def write_atomically(path: Path, text: str) -> Path:
-    """Replace *path* with *text*, creating parent directories, and return it. Raises :class:`Failed`."""
-    temporary = path.with_name(f".{path.name}.new")
+def save(path: Path, text: str) -> Path:
+    """Write one file of a report, and return *path*. Raises :class:`Failed`, because the input was valid."""
     try:
-        path.parent.mkdir(parents=True, exist_ok=True)
-        temporary.write_text(text, encoding="utf-8")
-        os.replace(temporary, path)
-    except OSError as error:
-        raise Failed(f"{path}: cannot be written: {error.strerror or error}") from error
+        write_atomically(path, text, parents=True)
+    except Problem as error:
+        raise Failed(str(error)) from None
     return path
 
 
@@ -331,7 +349,7 @@ def read_report(folder: Path) -> Report:
     """Read ``report.json`` in *folder*. Raises :class:`Problem`, naming the line or JSON path, if it is malformed."""
     path = folder / FILE
     try:
-        # Unlike msgspec's parser, this one reports line numbers and accepts the lone surrogates found in logs.
+        # Unlike msgspec's parser, the json module reports line numbers and accepts the lone surrogates found in logs.
         # Non-finite numbers become strings, which validation then rejects with their path.
         text = path.read_text(encoding="utf-8")
         document = json.loads(text, parse_constant=str, parse_float=lambda number: _to_json(float(number)))
@@ -339,10 +357,7 @@ def read_report(folder: Path) -> Report:
         if version > FORMAT:
             raise Problem(f"{path}: format {version} is newer than this version of quorate, which reads up to {FORMAT}")
         if version < FORMAT:
-            raise Problem(
-                f"{path}: format {version} has no failover times. Run the scenarios again, or use the version of "
-                "quorate that wrote it"
-            )
+            format_1.upgrade(document)
         return msgspec.convert(document, Report)
     except msgspec.ValidationError as error:
         raise Problem(f"{path}: {error}") from None

@@ -8,12 +8,12 @@ from collections.abc import Callable, Iterator, Sequence
 
 from quorate.lab.checkers.availability import Availability
 from quorate.lab.checkers.base import VALID
-from quorate.lab.checkers.failover import Grade, Request
+from quorate.lab.checkers.failover import Grade, GradedRequest
 from quorate.lab.history import FINAL, HEALING, History
 from quorate.lab.report import formatting, summary, svg
 from quorate.lab.report.axis import Axis
 from quorate.lab.report.model import Entry
-from quorate.lab.report.svg import Shape, num
+from quorate.lab.report.svg import SvgShape, num
 from quorate.lab.report.timeline import WIDTH, Chart
 from quorate.lab.report.track import action_track
 from quorate.lab.workloads.rpc import STOCK_RPC
@@ -24,7 +24,7 @@ _TOP = 34.0
 _STRIP_HEIGHT = 12.0
 _STRIP_GAP = 2.0
 _MIN_BAD_HEIGHT = 4.0
-"""Pixels, so that one bad request among many is visible."""
+"""The minimum height of the bad requests' bar in pixels, so that one bad request among many is visible."""
 _MIN_BAR_WIDTH = 3.0
 _NAME_WIDTH = 32
 """The characters of a scenario's name that fit before the strips."""
@@ -33,7 +33,7 @@ _LEAD = 5.0
 _MIN_SPAN = 30.0
 """The seconds that are shown at least after the fault."""
 _KINDS = {"sql": "SQL", "rpc": "RPC", "queue": "queues"}
-"""The strip of the workloads whose names begin like this. All others are API clients."""
+"""The strip for each prefix of a workload's name. All other workloads are API clients."""
 _ORDER = ("API", *_KINDS.values())
 
 
@@ -44,7 +44,7 @@ def overview(entries: Sequence[Entry], history_of: Callable[[Entry], History | N
         return None
     span = max(_MIN_SPAN, *(entry.marks.get(FINAL, fault_at) - fault_at for entry, fault_at in shown))
     y = _TOP
-    rows: list[Shape] = []
+    rows: list[SvgShape] = []
     for entry, fault_at in shown:
         axis = Axis(start=fault_at - _LEAD, end=fault_at + span, zero=fault_at, left=_LEFT, right=_RIGHT)
         shapes, height = _row(entry, history_of(entry), axis, y)
@@ -54,7 +54,7 @@ def overview(entries: Sequence[Entry], history_of: Callable[[Entry], History | N
     return Chart(WIDTH, y + 22, [*rows, *_scale(common, y)])
 
 
-def _scale(axis: Axis, bottom: float) -> Iterator[Shape]:
+def _scale(axis: Axis, bottom: float) -> Iterator[SvgShape]:
     yield svg.text("small", "seconds since the fault", _LEFT - 44, _TOP - 12)
     yield svg.path("grid", "".join(f"M{num(x)} {num(_TOP - 6)}V{num(bottom)}" for x, _ in axis.ticks()))
     for x, label in axis.ticks():
@@ -62,9 +62,9 @@ def _scale(axis: Axis, bottom: float) -> Iterator[Shape]:
         yield svg.text("tick", label, x, bottom + 13)
 
 
-def _row(entry: Entry, history: History | None, axis: Axis, top: float) -> tuple[list[Shape], float]:
+def _row(entry: Entry, history: History | None, axis: Axis, top: float) -> tuple[list[SvgShape], float]:
     """Draw one scenario, starting *top* px from the top of the picture. Return its shapes and its height."""
-    strips: list[Shape] = []
+    strips: list[SvgShape] = []
     y = top + 8
     for kind, requests in _requests_by_kind(entry, history).items():
         strips.append(svg.text("small", kind, _LEFT - 6, y + _STRIP_HEIGHT - 2))
@@ -72,7 +72,7 @@ def _row(entry: Entry, history: History | None, axis: Axis, top: float) -> tuple
         y += _STRIP_HEIGHT + _STRIP_GAP
     actions, height = action_track(entry.events, axis, y)
     bottom = max(y + height, top + 56)
-    # A fault that is not held, such as a kill, is only a moment.
+    # A fault that is not held, such as a kill, has no duration.
     fault_width = max(axis.x(entry.marks.get(HEALING, axis.zero)) - axis.x(axis.zero), 2.0)
     shapes = [
         svg.path("rail", f"M0 {num(top)}H{num(WIDTH)}"),
@@ -95,7 +95,7 @@ def _row(entry: Entry, history: History | None, axis: Axis, top: float) -> tuple
     return shapes, bottom - top
 
 
-def _labels(entry: Entry, top: float) -> Iterator[Shape]:
+def _labels(entry: Entry, top: float) -> Iterator[SvgShape]:
     style = "side" if entry.value == VALID else "gap"
     lines = textwrap.wrap(entry.name, _NAME_WIDTH, max_lines=2, placeholder="\u2026")
     for number, line in enumerate(lines):
@@ -108,9 +108,9 @@ def _labels(entry: Entry, top: float) -> Iterator[Shape]:
         yield svg.text("side", limit, _RIGHT + 10, top + 48)
 
 
-def _requests_by_kind(entry: Entry, history: History | None) -> dict[str, list[Request]]:
+def _requests_by_kind(entry: Entry, history: History | None) -> dict[str, list[GradedRequest]]:
     """Return the requests that the verdict rests on, for each kind of client that the scenario has."""
-    by_kind: dict[str, list[Request]] = defaultdict(list)
+    by_kind: dict[str, list[GradedRequest]] = defaultdict(list)
     for name in (stats.workload for stats in entry.workloads if stats.workload != STOCK_RPC):
         checker = Availability(
             name, deadline=entry.deadline, per_node=name in entry.per_node, everywhere=entry.everywhere
@@ -120,8 +120,11 @@ def _requests_by_kind(entry: Entry, history: History | None) -> dict[str, list[R
     return {kind: by_kind[kind] for kind in _ORDER if kind in by_kind}
 
 
-def _strip(requests: Sequence[Request], axis: Axis, top: float) -> Iterator[Shape]:
-    """Draw a bar for each interval, divided by the shares of the requests that started in it. Bad ones are lowest."""
+def _strip(requests: Sequence[GradedRequest], axis: Axis, top: float) -> Iterator[SvgShape]:
+    """Draw a bar for each interval, split by the grades of the requests that started in it.
+
+    Bad requests are at the bottom.
+    """
     step = max(1.0, axis.step(_MIN_BAR_WIDTH))
     intervals: dict[int, Counter[Grade]] = defaultdict(Counter)
     for request in requests:

@@ -68,6 +68,10 @@ def describe_clients(entry: Entry) -> list[tuple[str, str]]:
     lines = [(stats.workload, _describe_bad_requests(stats)) for stats in affected]
     if unaffected := [stats.workload for stats in entry.workloads if stats.judged and not stats.bad]:
         lines.append((listed(unaffected) if affected else "all", "no request was bad"))
+    for stats in entry.workloads:
+        if outage := stats.outage:
+            errors = f"{count(stats.errors, 'error')} within {seconds(outage.downtime)}" if stats.errors else "no error"
+            lines.append((stats.workload, f"{errors}; the longest time without a success was {seconds(outage.gap)}"))
     if failed_before_fault := sum(stats.failed_before_fault for stats in entry.workloads):
         lines.append(("before the fault", f"{count(failed_before_fault, 'request')} failed"))
     return lines or [("none", "there were no clients")]

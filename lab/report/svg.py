@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 
-class Shape(NamedTuple):
+class SvgShape(NamedTuple):
     """One SVG element. *style* holds its CSS classes. *text* and *tooltip* are plain, unescaped text."""
 
     tag: str
@@ -15,20 +15,22 @@ class Shape(NamedTuple):
     tooltip: str = ""
 
 
-def text(style: str, content: str, x: float, y: float) -> Shape:
-    return Shape("text", style, {"x": num(x), "y": num(y)}, content)
+def text(style: str, content: str, x: float, y: float) -> SvgShape:
+    return SvgShape("text", style, {"x": num(x), "y": num(y)}, content)
 
 
-def path(style: str, data: str, tooltip: str = "", **attributes: str) -> Shape:
-    return Shape("path", style, {"d": data, **attributes}, tooltip=tooltip)
+def path(style: str, data: str, tooltip: str = "", **attributes: str) -> SvgShape:
+    return SvgShape("path", style, {"d": data, **attributes}, tooltip=tooltip)
 
 
-def rect(style: str, *, x: float, y: float, width: float, height: float, tooltip: str = "") -> Shape:
-    return Shape("rect", style, {"x": num(x), "y": num(y), "width": num(width), "height": num(height)}, tooltip=tooltip)
+def rect(style: str, *, x: float, y: float, width: float, height: float, tooltip: str = "") -> SvgShape:
+    return SvgShape(
+        "rect", style, {"x": num(x), "y": num(y), "width": num(width), "height": num(height)}, tooltip=tooltip
+    )
 
 
 def bar(x: float, y: float, width: float, height: float) -> str:
-    """Return a rectangle as path data. Many of them make one element, which keeps a page small."""
+    """Return a rectangle as SVG path data. Many rectangles share one element, which keeps a page small."""
     return f"M{num(x)} {num(y)}h{num(width)}v{num(height)}h-{num(width)}z"
 
 

@@ -10,7 +10,7 @@ from quorate.lab.report import lanes, svg
 from quorate.lab.report.axis import Axis, axis_for
 from quorate.lab.report.formatting import seconds
 from quorate.lab.report.model import Entry
-from quorate.lab.report.svg import Shape, num
+from quorate.lab.report.svg import SvgShape, num
 from quorate.lab.report.track import track, tracks
 
 WIDTH = 1200.0
@@ -31,7 +31,7 @@ class Chart(NamedTuple):
 
     width: float
     height: float
-    shapes: list[Shape]
+    shapes: list[SvgShape]
 
 
 def timeline(entry: Entry, history: History) -> Chart | None:
@@ -40,7 +40,7 @@ def timeline(entry: Entry, history: History) -> Chart | None:
     if axis is None:
         return None
     y = _TOP
-    body: list[Shape] = []
+    body: list[SvgShape] = []
     for stats in entry.workloads:
         ops = [op for op in history.of(stats.workload) if not op.final]
         body.extend(lanes.lane(stats, ops, axis, y, fault_at=entry.fault_at or axis.zero))
@@ -56,7 +56,7 @@ def timeline(entry: Entry, history: History) -> Chart | None:
     return Chart(WIDTH, bottom + 34, background + body)
 
 
-def _phase_shading(entry: Entry, axis: Axis, bottom: float) -> Iterator[Shape]:
+def _phase_shading(entry: Entry, axis: Axis, bottom: float) -> Iterator[SvgShape]:
     """Shade the duration of the fault and of the recovery."""
     fault, healed, recovered = (axis.x(entry.marks.get(name, axis.end)) for name in (FAULT, HEALED, RECOVERED))
     for style, left, right in (("fault", fault, healed), ("recovery", healed, recovered)):
@@ -64,7 +64,7 @@ def _phase_shading(entry: Entry, axis: Axis, bottom: float) -> Iterator[Shape]:
             yield svg.rect(style, x=left, y=_TOP - 8, width=right - left, height=bottom - _TOP + 8)
 
 
-def _grid(axis: Axis, bottom: float) -> Iterator[Shape]:
+def _grid(axis: Axis, bottom: float) -> Iterator[SvgShape]:
     yield svg.path("grid", "".join(f"M{num(x)} {num(_TOP - 4)}V{num(bottom)}" for x, _ in axis.ticks()))
     for x, label in axis.ticks():
         yield svg.text("tick", label, x, bottom + 13)
@@ -78,8 +78,8 @@ class _PhaseMark(NamedTuple):
     labels: list[str]
 
 
-def _phase_marks(entry: Entry, axis: Axis, bottom: float) -> Iterator[Shape]:
-    """Draw a labelled line at the start of each phase. Phases that are close together share one."""
+def _phase_marks(entry: Entry, axis: Axis, bottom: float) -> Iterator[SvgShape]:
+    """Draw a labelled line at the start of each phase. Phases that are close together share one line."""
     groups: list[_PhaseMark] = []
     for name, phase in _PHASE_LABELS.items():
         if name not in entry.marks:

@@ -13,7 +13,7 @@ from quorate.lab.report import svg
 from quorate.lab.report.axis import Axis
 from quorate.lab.report.formatting import since
 from quorate.lab.report.model import ClusterEvent
-from quorate.lab.report.svg import Shape, num
+from quorate.lab.report.svg import SvgShape, num
 
 _CHARACTER_WIDTH = 5.6
 _MAX_LABEL_LENGTH = 40
@@ -73,7 +73,7 @@ def tracks(events: Sequence[ClusterEvent], nodes: Sequence[str]) -> list[str]:
     return [*nodes, *others, *([""] if any(not event.node for event in events) else [])]
 
 
-def track(node: str, events: Sequence[ClusterEvent], axis: Axis, top: float) -> tuple[list[Shape], float]:
+def track(node: str, events: Sequence[ClusterEvent], axis: Axis, top: float) -> tuple[list[SvgShape], float]:
     """Draw the track of *node*, starting *top* px from the top of the chart. Return its shapes and its height."""
     y = top + 12
     shapes, height = _events(events, axis, y, rows=_ROWS)
@@ -81,7 +81,7 @@ def track(node: str, events: Sequence[ClusterEvent], axis: Axis, top: float) -> 
     return [name, svg.path("rail", f"M{num(axis.left)} {num(y)}H{num(axis.right)}"), *shapes], height
 
 
-def action_track(events: Sequence[ClusterEvent], axis: Axis, top: float) -> tuple[list[Shape], float]:
+def action_track(events: Sequence[ClusterEvent], axis: Axis, top: float) -> tuple[list[SvgShape], float]:
     """Like :func:`track`, for what the cluster did on all nodes, with one row of labels."""
     actions = [
         replace(event, text=_with_node(event)) if event.kind in _KIND_NOT_IN_TEXT else event
@@ -92,12 +92,12 @@ def action_track(events: Sequence[ClusterEvent], axis: Axis, top: float) -> tupl
 
 
 def _with_node(event: ClusterEvent) -> str:
-    """Name the node before the reason, which a label omits."""
+    """Insert the node's name before the event's reason, because a label omits the reason."""
     head = _REASON.split(event.text, maxsplit=1)[0]
     return f"{head} on {event.node}{event.text.removeprefix(head)}"
 
 
-def _events(events: Sequence[ClusterEvent], axis: Axis, y: float, *, rows: int) -> tuple[list[Shape], float]:
+def _events(events: Sequence[ClusterEvent], axis: Axis, y: float, *, rows: int) -> tuple[list[SvgShape], float]:
     visible = [event for event in events if axis.start <= event.t <= axis.end]
     shapes = []
     for start, end in offline_periods(events, axis.end):

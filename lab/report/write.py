@@ -27,7 +27,7 @@ class ReportWriter:
 
     The page is also written after an exception. If the process is killed, :func:`rebuild` can create it later. Without
     *known_header*, the cluster is queried after the first scenario. *planned* names the scenarios that are to run.
-    ``report`` is None until one has.
+    ``report`` is None until a scenario has run.
     """
 
     def __init__(
@@ -54,7 +54,7 @@ class ReportWriter:
         return tuple(self._entries)
 
     def drop(self, names: Collection[str]) -> None:
-        """Stop expecting the planned scenarios *names*, from the next :meth:`add` on."""
+        """Remove the scenarios *names* from the planned scenarios. The next :meth:`add` writes that change."""
         self._planned = [name for name in self._planned if name not in names]
 
     def add(self, outcome: Outcome) -> Report:
@@ -103,8 +103,8 @@ def rebuild(folder: Path) -> Report:
         path = folder / entry.folder / HISTORY
         return read_history(path) if path.exists() else None
 
-    model.write_atomically(folder / junit.FILE, junit.junit(report))
-    model.write_atomically(folder / PAGE, render_report(report, history_of))
+    model.save(folder / junit.FILE, junit.junit(report))
+    model.save(folder / PAGE, render_report(report, history_of))
     return report
 
 

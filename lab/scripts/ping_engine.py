@@ -27,7 +27,7 @@ def main() -> None:
         sys.exit(0 if b" 200 " in sock.recv(64) else 1)
     except PermissionError:
         sys.exit(2)
-    except (TimeoutError, BlockingIOError):  # the latter if the backlog of a Unix socket is full
+    except (TimeoutError, BlockingIOError):  # the backlog of a Unix socket is full if it would block
         sys.exit(3)
     except (OSError, ValueError):
         sys.exit(1)

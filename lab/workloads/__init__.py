@@ -9,8 +9,8 @@ from quorate.cib.topology.model import Topology
 from quorate.lab.workloads.base import Workload
 from quorate.lab.workloads.dashboard import Dashboard
 from quorate.lab.workloads.heartbeats import Heartbeats
-from quorate.lab.workloads.keystone import Keystone
-from quorate.lab.workloads.nova_api import NovaApi
+from quorate.lab.workloads.keystone import KeystoneWorkload
+from quorate.lab.workloads.nova_api import NovaApiWorkload
 from quorate.lab.workloads.ping import PING_WORKLOADS, declared_pings
 from quorate.lab.workloads.queue import queue_mirrored, queue_quorum
 from quorate.lab.workloads.rpc import RPC, STOCK_RPC, Rpc
@@ -20,8 +20,8 @@ from quorate.lab.workloads.sql_set import ProxiedSqlSet, SqlSet
 from quorate.lib.errors import Problem
 
 WORKLOADS: tuple[Callable[[], Workload], ...] = (
-    Keystone,
-    NovaApi,
+    KeystoneWorkload,
+    NovaApiWorkload,
     Dashboard,
     queue_mirrored,
     queue_quorum,

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 CONNECT_TIMEOUT = 1.0
 """Seconds to wait for a TCP connection before trying the next node."""
 _MAX_IN_FLIGHT = 128
-"""Each client has connections of its own, and those of all workloads must fit the servers' limits."""
+"""Each client has connections of its own, and the connections of all workloads must fit the servers' limits."""
 
 
 class Refused(Exception):
@@ -64,9 +64,9 @@ class LoadProfile:
 
     Attributes:
         rate: Operations per second. At 0, each starts as soon as a client is free.
-        workers: The most operations in flight. By default, that is enough for each to wait until its timeout.
-        timeout: Seconds after which a client gives up. An operation is bad long before, but its outcome still counts
-            for the checks of the data.
+        workers: The most operations in flight. The default is high enough for each operation to wait until its timeout.
+        timeout: Seconds after which a client gives up. An operation misses its deadline long before this timeout, but
+            its outcome still counts for the checks of the data.
         min_rate: How far a busy host may lower the rate. The checker takes a pause of 5 s for an outage.
     """
 
@@ -77,11 +77,11 @@ class LoadProfile:
 
     @property
     def max_in_flight(self) -> int:
-        """The number of operations in flight at which no further one can start."""
+        """The number of operations in flight at which no further operation can start."""
         return self.workers or min(_MAX_IN_FLIGHT, max(1, math.ceil(self.rate * (self.timeout + 1))))
 
 
-class Session(Protocol):
+class WorkloadSession(Protocol):
     """One client's connections. Used by one thread at a time."""
 
     def invoke(self, call: Call, endpoint: Endpoint, timeout: float) -> Any:
@@ -151,7 +151,7 @@ class Workload(Protocol):
     def prepare(self, cluster: ClusterUnderTest) -> None:
         """Create the empty tables, queues and users that the clients need. The cluster must be healthy."""
 
-    def open(self) -> Session:
+    def open(self) -> WorkloadSession:
         """Create a session without connecting yet."""
 
     def ops(self) -> Iterator[Call]:

@@ -11,9 +11,9 @@ from collections.abc import Generator, Iterator
 from http.cookies import CookieError, SimpleCookie
 from typing import TYPE_CHECKING, Any
 
-from quorate.lab.cluster.clients import Endpoint, Login
+from quorate.lab.cluster.clients import Endpoint, KeystoneLogin
 from quorate.lab.workloads.base import Call, LoadProfile, Refused
-from quorate.lab.workloads.http import Http, Reply, UnexpectedStatus
+from quorate.lab.workloads.http import Http, HttpReply, UnexpectedStatus
 from quorate.lib.errors import Failed
 from quorate.lib.untrusted import printable
 
@@ -47,10 +47,12 @@ class Dashboard:
     profile = LoadProfile(rate=0.7)
 
     def __init__(self) -> None:
-        self._login = Login({}, "", {})
+        self._login = KeystoneLogin({}, "", {})
 
     def prepare(self, cluster: ClusterUnderTest) -> None:
-        """Load the page after the login once, because it is too expensive for every operation.
+        """Load the page that follows the login.
+
+        Load the page only once, because the page is too expensive for every operation.
 
         Raises Failed if no endpoint serves it.
         """
@@ -79,7 +81,7 @@ class Dashboard:
 
 
 class DashboardSession:
-    def __init__(self, login: Login) -> None:
+    def __init__(self, login: KeystoneLogin) -> None:
         self._login = login
         self._http = Http(PORT)
 
@@ -102,7 +104,7 @@ class DashboardSession:
         _expect_session(reply, path)
         browser.request("GET", LOGOUT).expect(200, 302)
 
-    def _log_in(self, browser: _Browser) -> Reply:
+    def _log_in(self, browser: _Browser) -> HttpReply:
         page = browser.request("GET", LOGIN).expect(200).body.decode("utf-8", "replace")
         csrf_token = _CSRF_TOKEN.search(page)
         region = _REGION.search(page)
@@ -126,7 +128,7 @@ class DashboardSession:
         self._http.close()
 
 
-def _expect_session(reply: Reply, path: str) -> None:
+def _expect_session(reply: HttpReply, path: str) -> None:
     # Without a session there is a redirection to the login page.
     if reply.status != 200 or b"/auth/logout/" not in reply.body:
         raise NotLoggedIn(f"status {reply.status} for {path}")
@@ -141,7 +143,7 @@ class _Browser:
         self._deadline = deadline
         self._cookies: dict[str, str] = {}
 
-    def request(self, method: str, path: str, form: str | None = None) -> Reply:
+    def request(self, method: str, path: str, form: str | None = None) -> HttpReply:
         remaining = self._deadline - time.monotonic()
         if remaining <= 0:
             raise TimeoutError(f"timed out before requesting {path}")

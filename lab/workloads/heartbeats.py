@@ -25,7 +25,10 @@ HYPERVISORS = 1300
 _RATE = HYPERVISORS / 10
 _TIMEOUT = 5.0
 _COMMIT_TIME = 1.0
-"""Seconds of the timeout that are kept for the commit. A timeout closes the connection, which a conductor would not."""
+"""Seconds of the timeout that are reserved for the commit.
+
+Unlike nova-conductor, this workload closes the connection at a timeout.
+"""
 _CONNECTIONS_PER_NODE = 16
 _DATABASE = "chaos_heartbeats"
 _SCHEMA = (
@@ -108,7 +111,7 @@ class HeartbeatSession:
         try:
             pool.get(endpoint, max(deadline - time.monotonic(), 0.05)).transact(_REPORT, (call.value,))
         except NoConnection:
-            # The node's conductor has failed with its node, so another one takes the report.
+            # The node's conductor has failed together with its node, so another conductor takes the report.
             raise
         except Refused as refusal:
             raise Rejected(str(refusal)) from None
@@ -123,4 +126,4 @@ class HeartbeatSession:
             pool.interrupt()
 
     def close(self) -> None:
-        """The connections belong to the workload."""
+        """Do nothing, because the connections belong to the workload."""

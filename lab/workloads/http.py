@@ -20,7 +20,7 @@ class UnexpectedStatus(Exception):
 
 
 @dataclass(frozen=True)
-class Reply:
+class HttpReply:
     """An HTTP response. *headers* are in their original order, and names may repeat."""
 
     status: int
@@ -34,7 +34,7 @@ class Reply:
     def json(self) -> Any:
         return json.loads(self.body)
 
-    def expect(self, *statuses: int) -> Reply:
+    def expect(self, *statuses: int) -> HttpReply:
         """Return self, or raise :class:`UnexpectedStatus` if the status is not in *statuses*."""
         if self.status not in statuses:
             raise UnexpectedStatus(f"status {self.status}")
@@ -57,7 +57,7 @@ class Http:
         *,
         headers: Mapping[str, str] | None = None,
         body: str | bytes | None = None,
-    ) -> Reply:
+    ) -> HttpReply:
         """Send one request. Raises :class:`Refused` if the connection cannot be established.
 
         The endpoint's root, if it has one, replaces the first segment of *path*.
@@ -78,7 +78,7 @@ class Http:
             connection.request(method, path, body, dict(headers or {}))
             response = connection.getresponse()
             sock.settimeout(max(0.05, deadline - time.monotonic()))
-            return Reply(response.status, tuple(response.getheaders()), response.read())
+            return HttpReply(response.status, tuple(response.getheaders()), response.read())
         finally:
             self._socket = None
             connection.close()
@@ -87,4 +87,4 @@ class Http:
         shut_down(self._socket)
 
     def close(self) -> None:
-        """No connection outlives its request."""
+        """Do nothing, because each request closes its own connection."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from quorate.lab.cluster.clients import ApiRole, Endpoint, Login
+from quorate.lab.cluster.clients import ApiRole, Endpoint, KeystoneLogin
 from quorate.lab.workloads.base import Refused
 from quorate.lab.workloads.http import Http, UnexpectedStatus
 from quorate.lib.errors import Failed
@@ -18,7 +18,7 @@ TOKENS = "/v3/auth/tokens"
 _SETUP_TIMEOUT = 20.0
 
 
-def issue(http: Http, endpoint: Endpoint, timeout: float, login: Login) -> str:
+def issue(http: Http, endpoint: Endpoint, timeout: float, login: KeystoneLogin) -> str:
     """Return a project-scoped token. Raises :class:`UnexpectedStatus` if keystone does not issue one."""
     identity = {"methods": ["password"], "password": {"user": {**login.user, "password": login.password}}}
     body = {"auth": {"identity": identity, "scope": {"project": login.project}}}

@@ -11,7 +11,7 @@ from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING, Any
 
 from quorate.lab.checkers.tokens import ISSUE, REVOKE, VALIDATE, TokenChecker
-from quorate.lab.cluster.clients import Endpoint, Login
+from quorate.lab.cluster.clients import Endpoint, KeystoneLogin
 from quorate.lab.history import OK
 from quorate.lab.workloads.base import Call, LoadProfile
 from quorate.lab.workloads.http import Http
@@ -29,7 +29,7 @@ _DEFAULT_CACHE_LIFETIME = 600.0
 """Seconds: the default of ``[cache] expiration_time``."""
 
 
-class Keystone:
+class KeystoneWorkload:
     """Issues, validates and revokes tokens. The history identifies each token by a number, never by its value."""
 
     name = "keystone"
@@ -42,7 +42,7 @@ class Keystone:
 
     def __init__(self) -> None:
         self._random = random.Random()
-        self._login = Login({}, "", {})
+        self._login = KeystoneLogin({}, "", {})
         self._auth = ""
         self._checker = TokenChecker(self.name)
         self._nodes: tuple[str, ...] = ()
@@ -110,7 +110,7 @@ class Keystone:
 
 
 class KeystoneSession:
-    def __init__(self, workload: Keystone) -> None:
+    def __init__(self, workload: KeystoneWorkload) -> None:
         self._workload = workload
         self._http = Http(PORT)
 

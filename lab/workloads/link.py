@@ -26,7 +26,7 @@ def start_tls(sock: socket.socket, endpoint: Endpoint, timeout: float) -> socket
     """Return *sock* after a verified handshake. If that fails, close it and raise :class:`Refused`."""
     with sock:
         try:
-            # A server's worker does the handshake, so it can take as long as a response.
+            # A server's worker does the TLS handshake, so the handshake can take as long as a response.
             sock.settimeout(max(0.05, timeout))
             return tls_context(endpoint.ca_file).wrap_socket(sock, server_hostname=endpoint.address)
         except OSError as error:

@@ -14,7 +14,7 @@ from quorate.lab.checkers.catalogue import CREATE, DELETE, LIST, NOT_FOUND, Cata
 from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.history import OK
 from quorate.lab.workloads.base import Call, LoadProfile, Refused, Rejected, Uncertain
-from quorate.lab.workloads.http import Http, Reply, UnexpectedStatus
+from quorate.lab.workloads.http import Http, HttpReply, UnexpectedStatus
 from quorate.lab.workloads.identity import admin_token, demo_token
 from quorate.lib.errors import Failed
 
@@ -47,14 +47,17 @@ class _Catalogue:
     unsettled: dict[str, float] = field(default_factory=dict)
     """When the last create or delete ended, by name, if it did not succeed."""
     leftovers: list[str] = field(default_factory=list)
-    """Names that were listed after such a request. In a long run they would exhaust the quota."""
+    """Names that were listed after a create or delete that did not succeed.
+
+    In a long run these objects would exhaust the quota.
+    """
 
     def body(self, name: str) -> str:
         if self.kind == "keypair":
             return json.dumps({"keypair": {"name": name, "public_key": _public_key()}})
         return json.dumps({"flavor": {"id": name, "name": name, "ram": 1, "vcpus": 1, "disk": 0}})
 
-    def names(self, reply: Reply) -> list[str]:
+    def names(self, reply: HttpReply) -> list[str]:
         """Return this workload's names from a list response, including duplicates."""
         entries = reply.json()[f"{self.kind}s"]
         # Key pairs are nested one level deeper than flavors.
@@ -62,7 +65,7 @@ class _Catalogue:
         return [name for name in listed if self.name.fullmatch(name)]
 
 
-class NovaApi:
+class NovaApiWorkload:
     """Operations: ``create-K`` NAME, ``delete-K`` NAME and ``list-Ks``, where K is keypair or flavor."""
 
     name = "nova-api"
@@ -90,7 +93,7 @@ class NovaApi:
         if cluster.disposable:
             self._catalogues["flavor"].token = admin_token(cluster)
         else:
-            # Every user of the cloud would see the flavors.
+            # Create no flavors on a real cluster, because every user of the cloud would see the flavors.
             self._catalogues.pop("flavor", None)
             self._lag = _LAG_OF_REAL_CLUSTER
         try:
@@ -176,13 +179,13 @@ class NovaApi:
         path: str,
         timeout: float,
         body: str | None = None,
-    ) -> Reply:
+    ) -> HttpReply:
         headers = {"X-Auth-Token": catalogue.token, "Content-Type": "application/json"}
         return http.request(endpoint, method, path, timeout, headers=headers, body=body)
 
 
 class NovaSession:
-    def __init__(self, workload: NovaApi) -> None:
+    def __init__(self, workload: NovaApiWorkload) -> None:
         self._workload = workload
         self._http = Http(PORT)
 

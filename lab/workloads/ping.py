@@ -19,7 +19,7 @@ from quorate.cib.topology.model import NdbCommits, Topology
 from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.workloads import dashboard, identity, nova_api
 from quorate.lab.workloads.amqp import ERRORS, ChannelPool
-from quorate.lab.workloads.base import Call, LoadProfile, Session, Workload
+from quorate.lab.workloads.base import Call, LoadProfile, Workload, WorkloadSession
 from quorate.lab.workloads.http import Http
 from quorate.lab.workloads.sql import ConnectionPool, make_database
 
@@ -44,19 +44,23 @@ class Ping:
     profile = LoadProfile(rate=RATE)
 
     def __init__(
-        self, service: str, description: str, pure: bool, prepare: Callable[[ClusterUnderTest], Callable[[], Session]]
+        self,
+        service: str,
+        description: str,
+        pure: bool,
+        prepare: Callable[[ClusterUnderTest], Callable[[], WorkloadSession]],
     ) -> None:
         self.name = f"ping-{service}"
         self.description = description
         self.service = service
         self.pure = frozenset({"ping"}) if pure else frozenset()
         self._prepare = prepare
-        self._open: Callable[[], Session] = _UnpreparedSession
+        self._open: Callable[[], WorkloadSession] = _UnpreparedSession
 
     def prepare(self, cluster: ClusterUnderTest) -> None:
         self._open = self._prepare(cluster)
 
-    def open(self) -> Session:
+    def open(self) -> WorkloadSession:
         return self._open()
 
     def ops(self) -> Iterator[Call]:
@@ -122,7 +126,7 @@ class DatabaseSession:
         self._pool.close()
 
 
-class QueueSession:
+class QueuePingSession:
     """Publishes a persistent message, waits for the publisher confirm, and consumes one message."""
 
     def __init__(self, login: tuple[str, str], queue: str) -> None:
@@ -145,33 +149,33 @@ class QueueSession:
         self._channels.close()
 
 
-def _keystone(cluster: ClusterUnderTest) -> Callable[[], Session]:
+def _keystone(cluster: ClusterUnderTest) -> Callable[[], WorkloadSession]:
     token = identity.demo_token(cluster)
     return lambda: HttpSession(identity.PORT, identity.TOKENS, {"X-Auth-Token": token, "X-Subject-Token": token})
 
 
-def _nova_api(cluster: ClusterUnderTest) -> Callable[[], Session]:
+def _nova_api(cluster: ClusterUnderTest) -> Callable[[], WorkloadSession]:
     token = identity.demo_token(cluster)
     return lambda: HttpSession(nova_api.PORT, "/v2.1/os-keypairs", {"X-Auth-Token": token})
 
 
-def _dashboard(cluster: ClusterUnderTest) -> Callable[[], Session]:
+def _dashboard(cluster: ClusterUnderTest) -> Callable[[], WorkloadSession]:
     return lambda: HttpSession(dashboard.PORT, dashboard.LOGIN, {})
 
 
-def _rabbitmq(cluster: ClusterUnderTest) -> Callable[[], Session]:
+def _rabbitmq(cluster: ClusterUnderTest) -> Callable[[], WorkloadSession]:
     login = cluster.amqp_login()
-    return lambda: QueueSession(login, cluster.prefix + QUEUE)
+    return lambda: QueuePingSession(login, cluster.prefix + QUEUE)
 
 
-def _database(cluster: ClusterUnderTest) -> Callable[[], Session]:
+def _database(cluster: ClusterUnderTest) -> Callable[[], WorkloadSession]:
     table = "CREATE TABLE rows_written (id BIGINT AUTO_INCREMENT PRIMARY KEY, node VARCHAR(64))"
     database = cluster.prefix + DATABASE
     password = make_database(cluster, database, f"{table};\n")
     return partial(DatabaseSession, database, password, cluster.ndb_commits)
 
 
-def _declared_api(api: type[ApiService], cluster: ClusterUnderTest) -> Callable[[], Session]:
+def _declared_api(api: type[ApiService], cluster: ClusterUnderTest) -> Callable[[], WorkloadSession]:
     if not api.protected_path:
         return lambda: HttpSession(api.port, api.health_path, {}, (200, 204, *api.also_healthy))
     # The project's policy is unknown, and may demand a role that the demo user lacks.

@@ -1,7 +1,7 @@
 """Publish numbers with confirms and consume them with acknowledgements, on a mirrored or a quorum queue.
 
-Publishing is faster than consuming, so the queue always holds messages that a fault could lose. The rest is drained at
-the end.
+Publishing is faster than consuming, so the queue always holds messages that a fault could lose. The remaining messages
+are drained at the end.
 """
 
 from __future__ import annotations

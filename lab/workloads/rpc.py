@@ -31,7 +31,7 @@ PROCESS_NAME = "quorate-rpc"
 _PROGRAM = read_script(__name__, "rpc_host.py")
 _REPLY = {"done": [frozenset({"cast", "fanout", "call"})], "error": str, "received": {"cast": [int], "fanout": [int]}}
 _MAX_REPLY = 8 << 20
-# All in seconds. A host answers this much before the deadline, to say which messages the broker has confirmed.
+# All values are in seconds. A host replies this long before the deadline, to report the messages that were confirmed.
 _REPLY_MARGIN = 0.5
 _START_TIMEOUT = 90.0
 _STOP_TIMEOUT = 25.0
@@ -40,8 +40,8 @@ _STOP_TIMEOUT = 25.0
 class Rpc:
     """Operations: see :class:`RpcChecker`. The node of an operation is the machine that sends the messages.
 
-    With *stock*, the clients have oslo.messaging's default timeouts and connect directly to the brokers. Their gap is
-    reported for comparison, and is not judged.
+    With *stock*, the clients have oslo.messaging's default timeouts and connect directly to the brokers. Their failover
+    time is reported for comparison, and is not judged.
     """
 
     service = "rabbitmq"
@@ -69,7 +69,7 @@ class Rpc:
         endpoints: list[Endpoint] = []
         with cluster.rpc_hosts(stock=self._stock) as hosts:
             by_name = {host.name: host for host in hosts}
-            # A controller can fail, so no other host depends on it.
+            # A controller can fail, so the other hosts send no messages to a controller.
             ring = [name for name in by_name if name not in cluster.nodes]
             self._peers = {name: name for name in by_name} | dict(zip(ring, ring[1:] + ring[:1], strict=True))
             try:
@@ -148,7 +148,7 @@ class RpcSession:
         """Return the reply. Raises Refused without a greeting in *greeting* seconds, and OSError or ValueError."""
         with link.connect(endpoint, endpoint.port, timeout) as self._socket, self._socket.makefile("rb") as stream:
             try:
-                # ssh accepts a connection for a forwarding before it knows whether that leads anywhere.
+                # ssh accepts a forwarded connection before it knows whether the destination is reachable.
                 self._socket.settimeout(min(timeout, greeting))
                 if not stream.read(1):
                     raise ConnectionError("the program has ended")
@@ -163,4 +163,4 @@ class RpcSession:
         link.shut_down(self._socket)
 
     def close(self) -> None:
-        """No connection outlives its request."""
+        """Do nothing, because each request closes its own connection."""

@@ -7,7 +7,7 @@ import time
 from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING, Any
 
-from quorate.lab.checkers.servers import ACTIVE, ALLOCATIONS, CREATE, DELETE, LIST, Server, ServerChecker
+from quorate.lab.checkers.servers import ACTIVE, ALLOCATIONS, CREATE, DELETE, LIST, NovaServer, ServerChecker
 from quorate.lab.cluster import cloud
 from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.history import OK
@@ -15,6 +15,7 @@ from quorate.lab.workloads import link, nova_api
 from quorate.lab.workloads.base import Call, LoadProfile, Rejected
 from quorate.lab.workloads.identity import demo_token
 from quorate.lib.errors import Failed
+from quorate.lib.system.deadline import Deadline
 
 if TYPE_CHECKING:
     from openstack.connection import Connection
@@ -30,7 +31,10 @@ _SETTLE_INTERVAL = 2.0
 _MAX_BUILDING = 2
 """No server is created while this many are building, so that the backlog of an outage cannot overload the host."""
 _MAX_WAITING = 4
-"""After this many turns without a new server, one is created anyway: the others may have died with a controller."""
+"""After this many turns without a new server, a server is created anyway.
+
+The builds of the other servers may have died with a controller.
+"""
 
 
 class Servers:
@@ -65,11 +69,11 @@ class Servers:
             }
             for server in _list(connection):
                 connection.compute.delete_server(server.id)
-            deadline = time.monotonic() + SETTLE_TIMEOUT
-            while left := _list(connection):
-                if time.monotonic() > deadline:
-                    raise Failed(f"cannot delete the server {left[0].id} of an earlier run")
-                time.sleep(1)
+            for _ in Deadline(time, SETTLE_TIMEOUT).polls(1):
+                if not (left := _list(connection)):
+                    break
+            else:
+                raise Failed(f"cannot delete the server {left[0].id} of an earlier run")
         self._earlier_consumers = self._all_consumers()
 
     def open(self) -> ServerSession:
@@ -89,7 +93,7 @@ class Servers:
 
     def ended(self, op: Op) -> None:
         if op.f == LIST and op.outcome == OK:
-            servers = [Server(*fields) for fields in op.result]
+            servers = [NovaServer(*fields) for fields in op.result]
             self._building = sum(server.is_busy and server.id not in self._deleting for server in servers)
             self._active = [
                 server.id for server in servers if server.status == ACTIVE and server.id not in self._deleting
@@ -99,7 +103,7 @@ class Servers:
         deadline = time.monotonic() + SETTLE_TIMEOUT
         while True:
             listed = yield Call(LIST)
-            servers = [Server(*fields) for fields in listed.result]
+            servers = [NovaServer(*fields) for fields in listed.result]
             is_late = time.monotonic() > deadline
             if is_late or not any(server.is_busy for server in servers):
                 # Nova can release an allocation after its server has disappeared.
@@ -156,7 +160,7 @@ class ServerSession:
 
         if call.f == ALLOCATIONS:
             return self._workload.consumers()
-        # The SDK's errors do not show whether a request was sent, so find an address that is down first.
+        # The SDK's errors do not show whether a request was sent, so first test whether the address is down.
         link.connect(endpoint, nova_api.PORT, timeout).close()
         if endpoint.address not in self._connections:
             self._connections[endpoint.address] = self._workload.connect(endpoint)
@@ -178,10 +182,10 @@ class ServerSession:
             connection.close()
 
 
-def _list(connection: Connection) -> list[Server]:
+def _list(connection: Connection) -> list[NovaServer]:
     listed = list(connection.compute.servers())
     # Nova leaves out the name if it cannot read the server from its cell. Such a list must not count as complete.
     if nameless := [server for server in listed if server.name is None]:
         raise Failed(f"Nova listed the server {nameless[0].id} without a name, with the status {nameless[0].status}")
     ours = (server for server in listed if server.name.startswith(PREFIX))
-    return [Server(server.id, server.name, server.status, server.task_state or "") for server in ours]
+    return [NovaServer(server.id, server.name, server.status, server.task_state or "") for server in ours]

@@ -49,7 +49,7 @@ Only MariaDB executes the comment. NDB SQL nodes hold no local data that could l
 def make_database(cluster: ClusterUnderTest, name: str, statements: str = "") -> str:
     """Recreate the database and user *name*, run *statements* in it, and return the user's new password.
 
-    Drops any existing database of that name. Returns when every node has the new one.
+    Drops any existing database of that name. Returns when every node has the new database.
     """
     # The suffix satisfies plugins such as simple_password_check.
     password = f"{secrets.token_urlsafe(18)}aA1-"
@@ -73,7 +73,10 @@ def make_database(cluster: ClusterUnderTest, name: str, statements: str = "") ->
 
 
 def start_relays(cluster: ClusterUnderTest) -> int:
-    """Relay a port of each node to that node's HAProxy, and return the port. It closes after 30 minutes or a reboot."""
+    """Relay a port of each node to that node's HAProxy, and return the port.
+
+    The relay closes after 30 minutes or a reboot.
+    """
     agent = registry.load("ndb-sql" if cluster.on_ndb else "galera")
     ports = (str(RELAY_PORT), str(cluster.topology.frontend.proxy_port(agent, PORT)))
     call_each(
@@ -83,12 +86,12 @@ def start_relays(cluster: ClusterUnderTest) -> int:
     return RELAY_PORT
 
 
-class Connection(_Connection):
+class SqlConnection(_Connection):
     """A connection with an adjustable timeout. On NDB, it commits as *ndb_commits* says."""
 
     ndb_commits: NdbCommits
 
-    def with_timeout(self, seconds: float) -> Connection:
+    def with_timeout(self, seconds: float) -> SqlConnection:
         """Set the read and write timeouts and return self."""
         self._read_timeout = self._write_timeout = max(0.05, seconds)
         return self
@@ -124,7 +127,10 @@ class Connection(_Connection):
 
 
 class ConnectionPool:
-    """One persistent connection per endpoint, pinged before each use. Another *port* than the server's is a relay's."""
+    """One persistent connection per endpoint, pinged before each use.
+
+    If *port* is not the server's port, it is the port of a relay.
+    """
 
     def __init__(self, database: str, password: str, commits: NdbCommits, init: str = "", port: int = PORT) -> None:
         self._commits = commits
@@ -132,10 +138,10 @@ class ConnectionPool:
         self._database = database
         self._password = password
         self._init = init or None
-        self._connections: dict[Endpoint, Connection] = {}
+        self._connections: dict[Endpoint, SqlConnection] = {}
         self._sockets: dict[Endpoint, socket.socket] = {}
 
-    def get(self, endpoint: Endpoint, timeout: float) -> Connection:
+    def get(self, endpoint: Endpoint, timeout: float) -> SqlConnection:
         """Return the connection to *endpoint*, connecting if necessary. Raises :class:`Refused` if that fails."""
         handshake_timeout = min(HANDSHAKE_TIMEOUT, timeout)
         connection = self._connections.get(endpoint)
@@ -147,8 +153,8 @@ class ConnectionPool:
                 self.drop(endpoint)
         sock = connect(endpoint, self._port, timeout)
         self._sockets[endpoint] = sock
-        connection = Connection(
-            # The name in the certificate. Behind HAProxy, any server may answer.
+        connection = SqlConnection(
+            # TLS verifies this host name against the certificate. Behind HAProxy, any server may answer.
             host=endpoint.address if self._port == PORT else LOOPBACK,
             port=self._port,
             user=self._database,

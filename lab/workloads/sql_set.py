@@ -69,7 +69,7 @@ class SqlSet:
 
 
 class ProxiedSqlSet(SqlSet):
-    """Inserts as a service does: each through the HAProxy of one node, without trying another. Reads are direct.
+    """Inserts as a service does: through the HAProxy of one node, without trying another node. Reads are direct.
 
     The node of an insert is therefore the client's, not the database server's.
     """
@@ -125,7 +125,7 @@ class ProxiedSession(SqlSetSession):
         try:
             return super().invoke(call, endpoint, timeout)
         except NoConnection:
-            # The relay stands for the service, which has failed with its node.
+            # The relay represents the service, and the service has failed together with its node.
             raise
         except Refused as refusal:
             # A service has no other proxy to try, so the failure belongs to this node.

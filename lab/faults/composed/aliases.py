@@ -13,7 +13,7 @@ SICKNESSES = {
     "service-cable": "stop-service-link",
     "service-port": "drop-service-link",
     "hung-node": "stop-node",
-    # A mild fault can do more harm than a severe one, because nothing takes it for a failure.
+    # A mild fault can do more harm than a severe fault, because no check recognises the mild fault as a failure.
     "slow-node-mild": "starve-node-20pct",
     "slow-node": "starve-node-5pct",
     "slow-node-severe": "starve-node-1pct",
@@ -27,7 +27,7 @@ SICKNESSES = {
     "memory-alarm": "limit-memory-threshold",
     "locked-table": "stop-applier",
 }
-"""These names are followed by a role."""
+"""The aliases that are followed by a role, as in ``NAME-on-ROLE``."""
 SERVICE_FAULTS = {
     "disk-full-rabbitmq": "limit-broker-disk",
     "disk-full-galera": "limit-database-disk",
@@ -38,7 +38,7 @@ SERVICE_FAULTS = {
     "oom-kill-rabbitmq": "limit-broker-memory",
     "oom-kill-galera": "limit-database-memory",
 }
-"""These names end with a service."""
+"""The aliases that end with the name of a service."""
 SLOW_NODES = replace(parse("starve-node-20pct-on-all"), alias="slow-nodes")
 STOPPED_SENTINEL = replace(parse("stop-sentinel-on-writer"), alias="stopped-sentinel")
 

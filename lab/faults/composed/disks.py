@@ -11,7 +11,7 @@ from quorate.lab.cluster.power import DataDisk
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import NotInjected
-from quorate.lab.faults.composed.effect import Action, Effect, Hit, Scale
+from quorate.lab.faults.composed.effect import Effect, EffectAction, Hit, Scale
 from quorate.lab.guard.disks import ThrottleDisk
 from quorate.lab.healing import healed_by
 from quorate.lab.services import Service, service
@@ -19,7 +19,7 @@ from quorate.lib.errors import Failed
 from quorate.lib.scripts import read_script
 
 MAX_SECONDS = 90.0
-"""Seconds after which a hung or slow disk recovers by itself. No scenario may hold one for longer."""
+"""Seconds after which a hung or slow disk recovers by itself. No scenario may hold such a fault for longer."""
 _WRITES = Scale("iops", lowest=1, highest=100, default=10, drawn=(2, 10, 50))
 _FULL_THRESHOLD = 65536
 """A disk with at most this many free bytes counts as full."""
@@ -36,7 +36,8 @@ def _hang(owner: Service, hit: Hit) -> AbstractContextManager[None]:
 def _throttle(owner: Service, hit: Hit) -> Iterator[None]:
     limit = round(hit.severity)
     with hit.cluster.require_machines().slow_disk(hit.node, owner, limit, MAX_SECONDS):
-        # The kernel accepts a limit even if the node's writes are charged to another cgroup. It allows short bursts.
+        # The kernel accepts a limit even if the node's writes are charged to another cgroup. The limit allows short
+        # bursts.
         writes = int(hit.cluster.exec(hit.node, [*_PYTHON, owner.data], stdin=COUNT_WRITES, timeout=20).out)
         if writes > 2 * limit:
             raise NotInjected(f"node {hit.node}: the disk of {owner.name} still finished {writes} writes in a second")
@@ -83,7 +84,7 @@ def _missing_throttle_reason(owner: Service, cluster: ClusterUnderTest) -> str:
 def _effects_on(name: str, owner: Service) -> Iterator[Effect]:
     disk = f"{name}-disk"
     hang = Effect(
-        name=f"{Action.STOP}-{disk}",
+        name=f"{EffectAction.STOP}-{disk}",
         clause=f"the {name}'s disk stalls",
         occupies=frozenset({disk}),
         hold=partial(_hang, owner),
@@ -93,7 +94,7 @@ def _effects_on(name: str, owner: Service) -> Iterator[Effect]:
     yield hang
     yield replace(
         hang,
-        name=f"{Action.STARVE}-{disk}",
+        name=f"{EffectAction.STARVE}-{disk}",
         clause=f"the {name}'s disk finishes {{severity:g}} writes a second",
         hold=partial(_throttle, owner),
         unavailable_reason=partial(_missing_throttle_reason, owner),
@@ -101,7 +102,7 @@ def _effects_on(name: str, owner: Service) -> Iterator[Effect]:
         runs_commands=True,
     )
     yield Effect(
-        name=f"{Action.LIMIT}-{disk}",
+        name=f"{EffectAction.LIMIT}-{disk}",
         clause=f"the {name}'s disk is full",
         occupies=frozenset({disk}),
         hold=partial(_fill, owner),

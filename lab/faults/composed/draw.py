@@ -1,7 +1,7 @@
 """Draw composed faults and harmless events from a seed.
 
 A kind of object is drawn first and an effect second, so that the many kinds of packets do not crowd out the disks.
-The draws depend only on the seed and on which effects the cluster supports. A longer series extends a shorter one.
+The draws depend only on the seed and on which effects the cluster supports. A longer series extends a shorter series.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from quorate.lab.faults.composed.internals import INTERNALS
 from quorate.lab.faults.composed.machine import KERNEL
 from quorate.lab.faults.composed.names import parse
 from quorate.lab.faults.composed.network import LINKS, PACKETS
-from quorate.lab.faults.composed.part import LASTING, Part, Rhythm
+from quorate.lab.faults.composed.part import LASTING, FaultPart, Rhythm
 from quorate.lab.faults.composed.vocabulary import WHOLE_NODE
 from quorate.lab.faults.roles import Role
 from quorate.lab.faults.selection import NodesAt
@@ -64,7 +64,7 @@ def harmless_events(seed: int, count: int, is_available: IsAvailable) -> list[Co
 
 
 def _distinct(
-    draw: Callable[[random.Random], Sequence[Part]], seed: int, count: int, is_available: IsAvailable
+    draw: Callable[[random.Random], Sequence[FaultPart]], seed: int, count: int, is_available: IsAvailable
 ) -> list[ComposedFault]:
     rng = random.Random(seed)
     is_available = cache(is_available)
@@ -73,7 +73,7 @@ def _distinct(
         seen = set()
         for _ in range(count * _ATTEMPTS_PER_FAULT):
             first, *second = parts = tuple(draw(rng))
-            # Two roles can be on one node, so this also applies to parts with different roles.
+            # Two roles can be on the same node, so also check parts that have different roles.
             if parts in seen or any(first.hides(part) for part in second):
                 continue
             seen.add(parts)
@@ -86,14 +86,14 @@ def _distinct(
     return drawn
 
 
-def _fault(rng: random.Random) -> list[Part]:
+def _fault(rng: random.Random) -> list[FaultPart]:
     which = NodesAt(rng.choice(list(Role)))
     parts = []
     for _ in range(2 if rng.random() < _PAIR_SHARE else 1):
         effect = rng.choice(_effects_of_one_kind(rng))
         severity = rng.choice(effect.scale.drawn) if effect.scale else 0.0
         is_pulsed = effect.can_pulse and rng.random() < _PULSE_SHARE
-        parts.append(Part(effect, severity, rng.choice(_PULSES) if is_pulsed else LASTING, which))
+        parts.append(FaultPart(effect, severity, rng.choice(_PULSES) if is_pulsed else LASTING, which))
     if any(part.effect.needs_clients for part in parts):
         return [replace(part, which=NodesAt(Role.HOLDER)) for part in parts]
     return parts
@@ -103,7 +103,7 @@ def _effects_of_one_kind(rng: random.Random) -> Sequence[Effect]:
     chosen = rng.sample(list(processes.GROUPS), rng.choice(_GROUP_COUNTS))
     on_processes = list(processes.effects_on([name for name in processes.GROUPS if name in chosen]))
     if all(processes.GROUPS[name].is_idle for name in chosen):
-        # An idle process may ask for no memory, so that the OOM killer would never act.
+        # An idle process may request no memory, and the OOM killer would then never act.
         on_processes = [effect for effect in on_processes if not effect.name.endswith("-memory")]
     kinds_and_weights = (
         (WHOLE_NODE, 2),
@@ -119,8 +119,8 @@ def _effects_of_one_kind(rng: random.Random) -> Sequence[Effect]:
     return kind
 
 
-def _harmless_event(rng: random.Random) -> list[Part]:
-    parts: list[Part] = []
+def _harmless_event(rng: random.Random) -> list[FaultPart]:
+    parts: list[FaultPart] = []
     for variants in rng.sample(_HARMLESS, 2 if rng.random() < _HARMLESS_PAIR_SHARE else 1):
         (part,) = parse(rng.choice(variants)).parts
         if part.which.is_one_node:

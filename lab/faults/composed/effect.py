@@ -11,17 +11,17 @@ from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.guard.mechanism import Mechanism
 
 MAX_SECONDS = 1200.0
-"""Seconds after which an effect ends by itself. That is longer than any scenario holds one."""
+"""Seconds after which an effect ends by itself. No scenario holds an effect for that long."""
 
 
-class Action(StrEnum):
+class EffectAction(StrEnum):
     STOP = "stop"
     STARVE = "starve"
     DROP = "drop"
     LIMIT = "limit"
     REMOVE = "remove"
     RUN = "run"
-    """Routine work, which is no fault."""
+    """The action for routine work, which is not a fault."""
 
 
 class CorosyncLink(StrEnum):
@@ -39,7 +39,7 @@ class Scale:
     Attributes:
         unit: Follows the number in a fault's name.
         lowest, highest: The range that a name may give.
-        default: The severity of a name that gives none.
+        default: The severity that applies if the fault's name has no severity.
         drawn: The severities that a seed can draw.
     """
 
@@ -70,21 +70,21 @@ class Effect:
     Attributes:
         name: The action and the object, such as ``starve-database``.
         clause: What happens, as a clause that may contain ``{severity:g}``.
-        occupies: The parts of the node that it uses. Two effects that share one would hide each other.
-        hold: Returns a context manager that holds the effect. That raises Failed if the effect cannot be caused or is
-            not gone afterwards, and NoEffect if it hit nothing.
+        occupies: The parts of the node that the effect uses. Two effects on the same part would hide each other.
+        hold: Returns a context manager that holds the effect. The context manager raises Failed if the effect cannot be
+            caused or is not gone afterwards, and NoEffect if the effect hit nothing.
         unavailable_reason: Returns why the cluster does not support the effect, or an empty string.
         prepare: Brings the healthy cluster into the state that the effect needs, before the clients start.
-        scale: Its severities, if it has any.
-        can_pulse: Whether it can be ended and caused again within seconds.
-        is_instant: Whether it is over as soon as it has been caused, as a kill is.
-        survives_reboot: Whether its cause lies outside the node.
-        runs_commands: Whether it runs commands on the node, which another effect could prevent.
-        needs_clients: Whether it hits nothing unless the node holds the clients' address.
-        needs_machines: Whether it is possible, and safe, only in the lab.
-        disturbs_corosync: The links on which it keeps the node's Corosync from working.
-        restarts: The services that it restarts on purpose.
-        max_seconds: The time after which it ends by itself.
+        scale: The effect's severities, if it has any.
+        can_pulse: Whether the effect can be ended and caused again within seconds.
+        is_instant: Whether the effect is over as soon as it has been caused, as a kill is.
+        survives_reboot: Whether the effect's cause lies outside the node.
+        runs_commands: Whether the effect runs commands on the node, which another effect could prevent.
+        needs_clients: Whether the effect does nothing unless the node holds the clients' address.
+        needs_machines: Whether the effect is possible, and safe, only in the lab.
+        disturbs_corosync: The links on which the effect keeps the node's Corosync from working.
+        restarts: The services that the effect restarts on purpose.
+        max_seconds: The time after which the effect ends by itself.
     """
 
     name: str

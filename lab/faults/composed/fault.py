@@ -11,8 +11,8 @@ from itertools import combinations, groupby
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults import helpers, roles
 from quorate.lab.faults.base import Injected, NotInjected
-from quorate.lab.faults.composed.effect import ALL_LINKS, Action, CorosyncLink, Hit
-from quorate.lab.faults.composed.part import Part
+from quorate.lab.faults.composed.effect import ALL_LINKS, CorosyncLink, EffectAction, Hit
+from quorate.lab.faults.composed.part import FaultPart
 from quorate.lab.faults.composed.pulses import in_rhythm
 from quorate.lab.faults.roles import Role
 from quorate.lab.faults.selection import NodesAt, NodeSelection
@@ -22,7 +22,7 @@ HARMLESS_PAUSE = 5.0
 """Seconds for which a machine may pause without being fenced."""
 
 
-def breaks_ring(parts: Iterable[Part], cluster: ClusterUnderTest) -> bool:
+def breaks_ring(parts: Iterable[FaultPart], cluster: ClusterUnderTest) -> bool:
     """Return whether *parts* disturb all of a node's Corosync links for longer than a harmless pause."""
     links = ALL_LINKS if cluster.topology.nodes[0].ring1_address else {CorosyncLink.SERVICE}
     long_parts = (part for part in parts if not 0 < part.rhythm.length <= HARMLESS_PAUSE)
@@ -31,18 +31,18 @@ def breaks_ring(parts: Iterable[Part], cluster: ClusterUnderTest) -> bool:
 
 @dataclass(frozen=True)
 class ComposedFault:
-    """All *parts* at the same time. Those with the same selection of nodes hit the same nodes.
+    """All *parts* at the same time. Parts with the same selection of nodes hit the same nodes.
 
     Attributes:
-        alias: The name by which the manual knows the fault, if that is not the composed one.
+        alias: The name by which the manual knows the fault, if that differs from the composed name.
         service: The service that the alias names. A cluster without that service skips the fault.
     """
 
-    parts: tuple[Part, ...]
+    parts: tuple[FaultPart, ...]
     alias: str = ""
     service: str = ""
 
-    def _by_selection(self) -> list[tuple[NodeSelection, list[Part]]]:
+    def _by_selection(self) -> list[tuple[NodeSelection, list[FaultPart]]]:
         return [(which, list(parts)) for which, parts in groupby(self.parts, lambda part: part.which)]
 
     @property
@@ -51,7 +51,7 @@ class ComposedFault:
         groups = self._by_selection()
         names = []
         for which, parts in groups:
-            # Without a suffix, the parts would join the next group.
+            # Without a suffix, these parts would be read as members of the next group.
             suffix = which.suffix or ("-on-any" if len(groups) > 1 else "")
             names.append("+".join(part.name for part in parts) + suffix)
         return "+".join(names)
@@ -83,11 +83,11 @@ class ComposedFault:
 
     @property
     def max_seconds(self) -> float:
-        """The time after which a part ends by itself, although it should last."""
+        """The time after which the first part ends by itself, even if the fault is still held."""
         lasting = (part for part in self.parts if not part.rhythm.length)
         return min((part.effect.max_seconds for part in lasting), default=float("inf"))
 
-    def has_action(self, action: Action) -> bool:
+    def has_action(self, action: EffectAction) -> bool:
         return any(part.effect.name.startswith(f"{action}-") for part in self.parts)
 
     def unavailable_reason(self, cluster: ClusterUnderTest) -> str:
@@ -112,11 +112,12 @@ class ComposedFault:
         hits = [(part, node) for part in self.parts for node in nodes_of[part.which]]
         parts_on = {node: [part for part, hit_node in hits if hit_node == node] for node in cluster.nodes}
         for node, parts in parts_on.items():
-            # The name cannot show that two roles are on one node.
+            # Two different roles can be on the same node, which the parser of the name cannot know.
             for first, second in combinations(parts, 2):
                 if first.hides(second):
                     raise NotInjected(f"{first.name} and {second.name} both hit {node}, and would hide each other")
-        # Another part could block the commands of a part, so the commands come first, and are undone last.
+        # One part could block the commands of another part. So the parts with commands start first, and are undone
+        # last.
         hits.sort(key=lambda hit: not hit[0].effect.runs_commands)
         with ExitStack() as held:
             for part, node in hits:

@@ -1,4 +1,7 @@
-"""Effects inside one service, whose processes keep running and answering. A restart of the service ends each."""
+"""Effects inside one service, whose processes keep running and answering.
+
+A restart of the service ends each of these effects.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from quorate.lab.cluster import database
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import NotInjected
-from quorate.lab.faults.composed.effect import Action, Effect, Hit
+from quorate.lab.faults.composed.effect import Effect, EffectAction, Hit
 from quorate.lab.faults.incidents import command_for
 from quorate.lab.healing import healed_by
 from quorate.lib.errors import Failed
@@ -23,7 +26,10 @@ _COMMAND_TIMEOUT = 60.0
 
 @contextmanager
 def _undone_by(hit: Hit, script: str) -> Iterator[None]:
-    """Run the idempotent shell *script* on the node after the block. On a real cluster, it also runs if we die."""
+    """Run the idempotent shell *script* on the node after the block.
+
+    On a real cluster, the script also runs if this program is killed.
+    """
     undo = partial(hit.cluster.exec, hit.node, ["sh", "-ec", script], timeout=_COMMAND_TIMEOUT)
     retried = partial(helpers.retry_while_powered, hit.cluster, hit.node, undo, _COMMAND_TIMEOUT)
     with hit.cluster.undo_timer((hit.node,), script), healed_by(retried):
@@ -89,7 +95,7 @@ _THRESHOLD_VALUE = re.compile(r'[\d.]+|\{absolute,(\d+|"\w+")\}')
 
 @contextmanager
 def _raise_alarm(resource: str, hit: Hit) -> Iterator[None]:
-    """See https://www.rabbitmq.com/docs/alarms."""
+    """Raise an alarm by changing its threshold. See https://www.rabbitmq.com/docs/alarms."""
     threshold = _THRESHOLDS[resource]
     before = _evaluate(hit, f"{threshold.read}().")
     if not _THRESHOLD_VALUE.fullmatch(before):
@@ -98,7 +104,7 @@ def _raise_alarm(resource: str, hit: Hit) -> Iterator[None]:
     restore = shlex.join(["rabbitmqctl", "eval", f"{threshold.write}({before})."])
     restore += f" || [ ! -e /proc/{_broker_pid(hit)} ]"
     is_raised = f"lists:keymember({{resource_limit, {resource}, node()}}, 1, rabbit_alarm:get_alarms())."
-    # One command raises and confirms the alarm, because the broker may be stopped before a second one has run.
+    # One command raises and confirms the alarm, because the broker may be stopped before a second command has run.
     raise_alarm = f"{threshold.write}({threshold.alarming}), timer:sleep(200), {is_raised}"
     with _undone_by(hit, restore):
         helpers.wait_until(f"the alarm on {hit.node}", lambda: _evaluate(hit, raise_alarm) == "true", _COMMAND_TIMEOUT)
@@ -120,7 +126,7 @@ def _forget_bindings(hit: Hit) -> Iterator[None]:
 _missing_broker_reason = partial(helpers.missing_service_reason, name="rabbitmq")
 INTERNALS = (
     Effect(
-        name=f"{Action.STOP}-applier",
+        name=f"{EffectAction.STOP}-applier",
         clause="a session locks a table that the clients write to",
         occupies=frozenset({"database"}),
         hold=_lock_tables,
@@ -131,7 +137,7 @@ INTERNALS = (
     ),
     *(
         Effect(
-            name=f"{Action.LIMIT}-{resource}-threshold",
+            name=f"{EffectAction.LIMIT}-{resource}-threshold",
             clause=f"the broker has a {resource} alarm",
             occupies=frozenset({"broker"}),
             hold=partial(_raise_alarm, resource),
@@ -143,7 +149,7 @@ INTERNALS = (
         for resource in _THRESHOLDS
     ),
     Effect(
-        name=f"{Action.REMOVE}-bindings",
+        name=f"{EffectAction.REMOVE}-bindings",
         clause="the broker loses its topic bindings",
         occupies=frozenset({"broker"}),
         hold=_forget_bindings,

@@ -5,14 +5,14 @@ from __future__ import annotations
 import random
 from contextlib import AbstractContextManager
 
-from quorate.lab.faults.composed.effect import ALL_LINKS, Action, Effect, Guarded, Hit
+from quorate.lab.faults.composed.effect import ALL_LINKS, Effect, EffectAction, Guarded, Hit
 from quorate.lab.faults.power import PowerAction, PowerFault
 from quorate.lab.faults.selection import NodesAt
 from quorate.lab.guard.cgroups import FreezeMachine, LimitTasks
 from quorate.lab.guard.network import ReservePorts
 
 EVERYTHING = "everything"
-"""An effect that occupies this hides every other one."""
+"""The value of ``occupies`` for an effect on the whole machine. Such an effect hides every other effect."""
 
 _FREEZE = Guarded(lambda hit: FreezeMachine())
 _NO_TASKS = Guarded(lambda hit: LimitTasks())
@@ -26,7 +26,7 @@ def _pull_plug(hit: Hit) -> AbstractContextManager[object]:
 
 MACHINE = (
     Effect(
-        name=f"{Action.STOP}-machine",
+        name=f"{EffectAction.STOP}-machine",
         clause="the whole machine pauses",
         occupies=frozenset({EVERYTHING}),
         hold=_FREEZE.hold,
@@ -34,7 +34,7 @@ MACHINE = (
         disturbs_corosync=ALL_LINKS,
     ),
     Effect(
-        name=f"{Action.REMOVE}-machine",
+        name=f"{EffectAction.REMOVE}-machine",
         clause="the plug is pulled",
         occupies=frozenset({EVERYTHING}),
         hold=_pull_plug,
@@ -44,14 +44,14 @@ MACHINE = (
 )
 KERNEL = (
     Effect(
-        name=f"{Action.LIMIT}-tasks",
+        name=f"{EffectAction.LIMIT}-tasks",
         clause="no process or thread can start",
         occupies=frozenset({"tasks"}),
         hold=_NO_TASKS.hold,
         unavailable_reason=_NO_TASKS.unavailable_reason,
     ),
     Effect(
-        name=f"{Action.LIMIT}-ports",
+        name=f"{EffectAction.LIMIT}-ports",
         clause="no ephemeral port is free",
         occupies=frozenset({"ports"}),
         hold=_NO_PORTS.hold,

@@ -1,7 +1,7 @@
 """Read a composed fault from its name, such as ``stop-database-3s-every-6s+drop-pings-25pct-on-writer``.
 
 A ``+`` joins the parts. Each is ``EFFECT[-SEVERITY][-LENGTHs[-every-PERIODs]][-after-DELAYs][-on-ROLE]``.
-A part without a role has that of the next part, and the last one hits a random node.
+A part without a role takes the role of the next part. If the last part has no role, it hits a random node.
 """
 
 from __future__ import annotations
@@ -10,9 +10,9 @@ import re
 from itertools import combinations
 
 from quorate.cib.formats.yaml_source import suggest
-from quorate.lab.faults.composed.effect import Action, Effect
+from quorate.lab.faults.composed.effect import Effect, EffectAction
 from quorate.lab.faults.composed.fault import ComposedFault
-from quorate.lab.faults.composed.part import Part, Rhythm
+from quorate.lab.faults.composed.part import FaultPart, Rhythm
 from quorate.lab.faults.composed.vocabulary import EFFECTS, find_effect
 from quorate.lab.faults.roles import Role
 from quorate.lab.faults.selection import ALL_NODES, ONE_RANDOM_NODE, NodesAt, NodeSelection
@@ -20,7 +20,7 @@ from quorate.lib.errors import Problem
 
 MAX_PARTS = 3
 MAX_NAME_LENGTH = 200
-"""A scenario's name is also that of its directory."""
+"""The length is limited, because a scenario's name is also the name of its directory."""
 _SHORTEST_PULSE = 0.5
 _LONGEST_TIME = 30.0
 """The most seconds in a rhythm, so that it fits into a scenario."""
@@ -39,8 +39,8 @@ _HELP = "`quorate chaos list effects` shows them"
 
 
 def is_composed(name: str) -> bool:
-    """Return whether *name* is meant as that of a composed fault, because it begins with an action."""
-    return name.partition("-")[0] in set(Action)
+    """Return whether *name* begins with an action, as the name of a composed fault does."""
+    return name.partition("-")[0] in set(EffectAction)
 
 
 def parse(name: str) -> ComposedFault:
@@ -48,7 +48,7 @@ def parse(name: str) -> ComposedFault:
     texts = name.split("+")
     if len(name) > MAX_NAME_LENGTH or len(texts) > MAX_PARTS:
         raise Problem(f"{name[:60]!r}: a fault has at most {MAX_PARTS} parts and {MAX_NAME_LENGTH} characters")
-    parts: list[Part] = []
+    parts: list[FaultPart] = []
     for text in reversed(texts):
         parts.insert(0, _parse_part(text, parts[0].which if parts else ONE_RANDOM_NODE))
     for first, second in combinations(parts, 2):
@@ -57,7 +57,7 @@ def parse(name: str) -> ComposedFault:
     return ComposedFault(tuple(parts))
 
 
-def _parse_part(text: str, default_nodes: NodeSelection) -> Part:
+def _parse_part(text: str, default_nodes: NodeSelection) -> FaultPart:
     match = _PART.fullmatch(text)
     if match is None:
         raise Problem(
@@ -68,7 +68,7 @@ def _parse_part(text: str, default_nodes: NodeSelection) -> Part:
     if effect is None:
         raise Problem(f"{text}: there is no effect {match['effect']!r}: {_HELP}{suggest(match['effect'], EFFECTS)}")
     which = _selection(text, match["role"]) if match["role"] else default_nodes
-    return Part(effect, _severity(match, effect), _rhythm(match, effect), which)
+    return FaultPart(effect, _severity(match, effect), _rhythm(match, effect), which)
 
 
 def _selection(text: str, role: str) -> NodeSelection:

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from quorate.agents.ndb.config import DATA_PORT
 from quorate.lab.cluster.under_test import ClusterUnderTest
-from quorate.lab.faults.composed.effect import Action, CorosyncLink, Effect, Guarded, Hit, Scale
+from quorate.lab.faults.composed.effect import CorosyncLink, Effect, EffectAction, Guarded, Hit, Scale
 from quorate.lab.guard.mechanism import Mechanism
 from quorate.lab.guard.network import LimitBandwidth, RemoveInterface
 from quorate.lab.guard.switch import DropPackets, PullCable
@@ -25,44 +25,44 @@ _DIRECTIONS = {"": "", "-in": "incoming ", "-out": "outgoing "}
 """The end of an effect's name, and the adjective for the packets that it drops."""
 
 
-class Network(StrEnum):
+class FaultNetwork(StrEnum):
     SERVICE = "service"
     PUBLIC = "public"
     RING = "ring"
 
 
 _TITLES = {
-    Network.SERVICE: "the service network",
-    Network.PUBLIC: "the public network",
-    Network.RING: "Corosync's second network",
+    FaultNetwork.SERVICE: "the service network",
+    FaultNetwork.PUBLIC: "the public network",
+    FaultNetwork.RING: "Corosync's second network",
 }
 
 
-class Link(NamedTuple):
+class NodeLink(NamedTuple):
     """The *interface* of a node, and its own *address* there."""
 
     interface: str
     address: str
 
 
-def find_link(cluster: ClusterUnderTest, node: str, network: Network) -> Link | None:
+def find_link(cluster: ClusterUnderTest, node: str, network: FaultNetwork) -> NodeLink | None:
     """Return the link of *node* to *network*, or None if the lab lacks that network."""
-    if network == Network.SERVICE:
-        return Link(SERVICE_INTERFACE, cluster.address(node))
-    member = cluster.client_address if network == Network.PUBLIC else cluster.topology.nodes[0].ring1_address
+    if network == FaultNetwork.SERVICE:
+        return NodeLink(SERVICE_INTERFACE, cluster.address(node))
+    member = cluster.client_address if network == FaultNetwork.PUBLIC else cluster.topology.nodes[0].ring1_address
     for candidate in layout_of(cluster.name, cluster.topology).further_networks:
         if member and candidate.contains(member):
-            return Link(candidate.interface, candidate.addresses[node])
+            return NodeLink(candidate.interface, candidate.addresses[node])
     return None
 
 
-def _missing_network_reason(network: Network, cluster: ClusterUnderTest) -> str:
+def _missing_network_reason(network: FaultNetwork, cluster: ClusterUnderTest) -> str:
     if find_link(cluster, cluster.nodes[0], network):
         return ""
     return f"the lab lacks {_TITLES[network]}: start it with --topology lab/topologies/vip.yaml"
 
 
-def _effect(network: Network, name: str, clause: str, mechanism: Callable[[Link, float], Mechanism]) -> Effect:
+def _effect(network: FaultNetwork, name: str, clause: str, mechanism: Callable[[NodeLink, float], Mechanism]) -> Effect:
     def for_hit(hit: Hit) -> Mechanism:
         link = find_link(hit.cluster, hit.node, network)
         assert link, "unavailable_reason() has checked that"
@@ -85,7 +85,7 @@ class Traffic:
 
     title: str
     matches: tuple[str, ...]
-    network: Network = Network.SERVICE
+    network: FaultNetwork = FaultNetwork.SERVICE
     includes_corosync: bool = False
 
 
@@ -100,7 +100,7 @@ _ERLANG_DISTRIBUTION = 25672
 _TOTEM_PORT = 5405
 _API_PORTS = (5000, 8774)
 _ONE_PORT = re.compile(
-    rf"{Action.DROP}-(?P<object>(?P<network>{'|'.join(Network)})-(?P<protocol>tcp|udp)(?P<port>\d+))"
+    rf"{EffectAction.DROP}-(?P<object>(?P<network>{'|'.join(FaultNetwork)})-(?P<protocol>tcp|udp)(?P<port>\d+))"
 )
 _HIGHEST_PORT = 65535
 TRAFFIC = {
@@ -111,8 +111,8 @@ TRAFFIC = {
     "amqp": Traffic("AMQP packets", _ports("tcp", 5671, 5672)),
     "memcached": Traffic("memcached packets", _ports("tcp", 11211)),
     "internal-apis": Traffic("API packets on the service network", _ports("tcp", *_API_PORTS)),
-    "public-apis": Traffic("API packets on the public network", _ports("tcp", *_API_PORTS), Network.PUBLIC),
-    "public-dashboard": Traffic("dashboard packets on the public network", _ports("tcp", 80, 443), Network.PUBLIC),
+    "public-apis": Traffic("API packets on the public network", _ports("tcp", *_API_PORTS), FaultNetwork.PUBLIC),
+    "public-dashboard": Traffic("dashboard packets on the public network", _ports("tcp", 80, 443), FaultNetwork.PUBLIC),
     "totem": Traffic("packets on Corosync's first link", _ports("udp", _TOTEM_PORT), includes_corosync=True),
     "votes": Traffic("packets between the sentinels", _ports("udp", 5404)),
     "pings": Traffic("pings", ("icmp type echo-request",)),
@@ -120,11 +120,11 @@ TRAFFIC = {
 }
 
 
-def _drop_packets(matches: tuple[str, ...], direction: str, link: Link, percent: float) -> DropPackets:
+def _drop_packets(matches: tuple[str, ...], direction: str, link: NodeLink, percent: float) -> DropPackets:
     return DropPackets(link.address, matches, percent / 100, inbound=direction != "-out", outbound=direction != "-in")
 
 
-def _drop_large_packets(direction: str, link: Link, size: float) -> DropPackets:
+def _drop_large_packets(direction: str, link: NodeLink, size: float) -> DropPackets:
     return _drop_packets((f"ip length > {size:.0f}",), direction, link, 100)
 
 
@@ -132,12 +132,12 @@ def _drops(name: str, traffic: Traffic) -> Iterator[Effect]:
     for direction, adjective in _DIRECTIONS.items():
         effect = _effect(
             traffic.network,
-            f"{Action.DROP}-{name}{direction}",
+            f"{EffectAction.DROP}-{name}{direction}",
             f"{{severity:g}} % of the {adjective}{traffic.title} are dropped",
             partial(_drop_packets, traffic.matches, direction),
         )
         links = effect.disturbs_corosync if traffic.includes_corosync else frozenset()
-        needs_clients = traffic.network == Network.PUBLIC
+        needs_clients = traffic.network == FaultNetwork.PUBLIC
         yield replace(effect, scale=_LOSS, survives_reboot=True, needs_clients=needs_clients, disturbs_corosync=links)
 
 
@@ -145,7 +145,7 @@ def effects_on_port(name: str) -> Iterator[Effect]:
     """Yield the effects on the port in a *name* such as ``drop-public-tcp5000-in``, or none for another name."""
     match = _ONE_PORT.match(name)
     if match and 0 < (port := int(match["port"])) <= _HIGHEST_PORT:
-        network, protocol = Network(match["network"]), match["protocol"]
+        network, protocol = FaultNetwork(match["network"]), match["protocol"]
         title = f"packets of {protocol.upper()} port {port} on {_TITLES[network]}"
         # Each of Corosync's links has a port of its own.
         is_totem = protocol == "udp" and port in (_TOTEM_PORT, _TOTEM_PORT + 1)
@@ -155,38 +155,41 @@ def effects_on_port(name: str) -> Iterator[Effect]:
 def _drops_by_size() -> Iterator[Effect]:
     for direction, adjective in _DIRECTIONS.items():
         effect = _effect(
-            Network.SERVICE,
-            f"{Action.DROP}-large-packets{direction}",
+            FaultNetwork.SERVICE,
+            f"{EffectAction.DROP}-large-packets{direction}",
             f"{adjective}packets of over {{severity:g}} bytes are dropped on the service network",
             partial(_drop_large_packets, direction),
         )
         yield replace(effect, scale=_PACKET_SIZE, survives_reboot=True)
 
 
-def _effects_on(network: Network) -> Iterator[Effect]:
+def _effects_on(network: FaultNetwork) -> Iterator[Effect]:
     name = f"{network}-link"
     title = _TITLES[network]
     cable = _effect(
-        network, f"{Action.STOP}-{name}", f"the cable of {title} is pulled", lambda link, _: PullCable(link.address)
+        network,
+        f"{EffectAction.STOP}-{name}",
+        f"the cable of {title} is pulled",
+        lambda link, _: PullCable(link.address),
     )
     yield replace(cable, survives_reboot=True)
     bandwidth = _effect(
         network,
-        f"{Action.STARVE}-{name}",
+        f"{EffectAction.STARVE}-{name}",
         f"only {{severity:g}} kbit/s can be sent to {title}",
         lambda link, kilobits: LimitBandwidth(link.interface, kilobits),
     )
-    # Corosync's second link is almost idle, so a limit would hit nothing there.
-    if network != Network.RING:
-        yield replace(bandwidth, scale=_BANDWIDTH, needs_clients=network == Network.PUBLIC)
+    # Corosync's second link is almost idle, so a bandwidth limit would have no effect there.
+    if network != FaultNetwork.RING:
+        yield replace(bandwidth, scale=_BANDWIDTH, needs_clients=network == FaultNetwork.PUBLIC)
     yield _effect(
         network,
-        f"{Action.REMOVE}-{name}",
+        f"{EffectAction.REMOVE}-{name}",
         f"the interface of {title} disappears",
         lambda link, _: RemoveInterface(link.interface, link.address),
     )
     yield from _drops(name, Traffic(f"packets on {title}", ("",), network, includes_corosync=True))
 
 
-LINKS = tuple(effect for network in Network for effect in _effects_on(network))
+LINKS = tuple(effect for network in FaultNetwork for effect in _effects_on(network))
 PACKETS = (*(effect for name, traffic in TRAFFIC.items() for effect in _drops(name, traffic)), *_drops_by_size())

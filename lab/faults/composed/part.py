@@ -25,12 +25,12 @@ class Rhythm:
 
     @property
     def suffix(self) -> str:
-        """Its part of a fault's name."""
+        """The rhythm as it appears in a fault's name."""
         return self._text("-{:g}s", "-every-{:g}s", "-after-{:g}s")
 
     @property
     def description(self) -> str:
-        """Its part of a fault's description."""
+        """The rhythm as it appears in a fault's description."""
         return self._text(" for {:g} s", " in every {:g} s", " after {:g} s")
 
     def _text(self, *templates: str) -> str:
@@ -42,7 +42,7 @@ LASTING = Rhythm()
 
 
 @dataclass(frozen=True)
-class Part:
+class FaultPart:
     """*effect* on the nodes *which*. *severity* is in the unit of the effect's scale, or 0 if it has none."""
 
     effect: Effect
@@ -54,17 +54,17 @@ class Part:
     def name(self) -> str:
         """The part's name, without its nodes."""
         scale = self.effect.scale
-        # A loss of 100 % goes without saying.
+        # The name omits a packet loss of 100 %.
         is_total = scale is None or self.severity == scale.default == scale.highest
         severity = "" if scale is None or is_total else f"-{self.severity:.10g}{scale.unit}"
         return f"{self.effect.name}{severity}{self.rhythm.suffix}"
 
     @property
     def clause(self) -> str:
-        """What happens, and when."""
+        """A clause that says what happens, and when."""
         return self.effect.clause.format(severity=self.severity) + self.rhythm.description
 
-    def hides(self, other: Part) -> bool:
+    def hides(self, other: FaultPart) -> bool:
         """Return whether this part and *other* could not both be confirmed on one node."""
         for first, second in ((self, other), (other, self)):
             if EVERYTHING in first.effect.occupies and not first.rhythm.length:

@@ -11,29 +11,30 @@ from contextlib import ExitStack, contextmanager
 from quorate.lab.cluster.power import RUNNING
 from quorate.lab.faults.base import NotInjected
 from quorate.lab.faults.composed.effect import Hit
-from quorate.lab.faults.composed.part import LASTING, Part
+from quorate.lab.faults.composed.part import LASTING, FaultPart
 from quorate.lab.guard.requester import NoEffect
 from quorate.lab.interrupt import is_interrupted
 from quorate.lib.errors import Failed
 
 
 @contextmanager
-def in_rhythm(part: Part, hit: Hit) -> Iterator[None]:
-    """Hold *part* during the block. Unless it has a delay, it is in effect when the block begins.
+def in_rhythm(part: FaultPart, hit: Hit) -> Iterator[None]:
+    """Hold *part* during the block. Unless the part has a delay, it is in effect when the block begins.
 
-    Raises NotInjected if it cannot be caused or never had an effect, and Failed if it is not gone afterwards.
+    Raises NotInjected if the part cannot be caused or never had an effect, and Failed if the effect is not gone
+    afterwards.
     """
     try:
         with part.effect.hold(hit) if part.rhythm == LASTING else _in_background(part, hit):
             yield
     except NoEffect as error:
-        # An interrupted run may end a fault before it has hit anything.
+        # An interrupted run may end a fault before the fault has had any effect.
         if not is_interrupted():
             raise NotInjected(f"node {hit.node}: {part.name}: {error}") from error
 
 
 @contextmanager
-def _in_background(part: Part, hit: Hit) -> Iterator[None]:
+def _in_background(part: FaultPart, hit: Hit) -> Iterator[None]:
     pulses = _Pulses(part, hit)
     with ThreadPoolExecutor(1) as pool:
         running = pool.submit(pulses.run)
@@ -52,14 +53,14 @@ def _in_background(part: Part, hit: Hit) -> Iterator[None]:
 class _Pulses:
     """The thread that causes and ends an effect until ``is_healed`` is set."""
 
-    def __init__(self, part: Part, hit: Hit) -> None:
+    def __init__(self, part: FaultPart, hit: Hit) -> None:
         self.has_begun = threading.Event()
         self.is_healed = threading.Event()
         self._part = part
         self._hit = hit
 
     def run(self) -> None:
-        """Raises NoEffect if no pulse had an effect, and Failed if the first one cannot be caused."""
+        """Run the pulses. Raises NoEffect if no pulse had an effect, and Failed if the first pulse cannot be caused."""
         rhythm = self._part.rhythm
         power = self._hit.cluster.power
         boot = power.state(self._hit.node).boot
@@ -78,7 +79,7 @@ class _Pulses:
             raise NoEffect("the kernel showed no effect of any pulse")
 
     def _pulse(self) -> bool:
-        """Return whether the pulse had an effect. Raises Failed if it is not gone afterwards."""
+        """Return whether the pulse had an effect. Raises Failed if the effect is not gone afterwards."""
         try:
             with ExitStack() as pulse:
                 try:

@@ -12,7 +12,7 @@ from quorate.agents.common.sql_readiness import TABLE as READINESS_TABLE
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.faults import helpers
 from quorate.lab.faults.base import NotInjected
-from quorate.lab.faults.composed.effect import Action, Effect, Hit
+from quorate.lab.faults.composed.effect import Effect, EffectAction, Hit
 from quorate.lab.faults.incidents import command_for
 from quorate.lab.healing import retry
 from quorate.lib.errors import Failed
@@ -25,7 +25,7 @@ _SLOW_COMMIT_SECONDS = 2
 
 @contextmanager
 def _in_background(script: str, hit: Hit) -> Iterator[None]:
-    """Run the shell *script* on the node. It is tried again if it fails at once, because the node may be paused."""
+    """Run the shell *script* on the node. Retry if the script fails at once, because the node may be paused."""
     job = partial(hit.cluster.exec, hit.node, ["sh", "-ec", script, "sh", hit.node], timeout=_JOB_TIMEOUT)
     with ThreadPoolExecutor(1) as pool:
         running = pool.submit(retry, job)
@@ -37,9 +37,9 @@ def _in_background(script: str, hit: Hit) -> Iterator[None]:
 
 
 def _job(name: str, clause: str, script: str, service: str = "galera") -> Effect:
-    """The *script* gets the name of its node as its argument."""
+    """Return the effect that runs *script*. The script gets the name of its node as its argument."""
     return Effect(
-        name=f"{Action.RUN}-{name}",
+        name=f"{EffectAction.RUN}-{name}",
         clause=clause,
         occupies=frozenset({"database" if service == "galera" else "broker"}),
         hold=partial(_in_background, script),

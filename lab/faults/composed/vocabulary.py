@@ -18,7 +18,10 @@ ONE_GROUP = tuple(effect for name in processes.GROUPS for effect in processes.ef
 EFFECTS = {
     effect.name: effect for effect in (*WHOLE_NODE, *ONE_GROUP, *DISKS, *LINKS, *PACKETS, *KERNEL, *INTERNALS, *ROUTINE)
 }
-"""Every effect, except those on several groups of processes, and those on a port that the name gives."""
+"""Every predefined effect.
+
+Effects on several groups of processes, or on a port, are created from the fault's name instead.
+"""
 
 
 def find_effect(name: str) -> Effect | None:

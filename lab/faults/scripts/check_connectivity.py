@@ -1,6 +1,6 @@
 """Print which peers are reachable over TCP, as JSON. The argument is a JSON request.
 
-"Connection refused" counts as reachable. It also sends UDP packets, so that the rule counters increase.
+"Connection refused" counts as reachable. The script also sends UDP packets, so that the rule counters increase.
 """
 
 import json

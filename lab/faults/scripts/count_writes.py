@@ -1,6 +1,6 @@
 """Print how many synchronous writes finish within a second in the directory that is the argument.
 
-The writer is a child that holds none of our pipes, because no signal ends it while the disk hangs.
+A child process writes. The child holds none of our pipes, because no signal can end it while the disk hangs.
 """
 
 import mmap

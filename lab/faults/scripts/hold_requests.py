@@ -1,6 +1,6 @@
 """Keep 450 unfinished requests open to Apache on the port in the argument.
 
-That ends when /run/chaos.requests is removed, or after five minutes.
+The script ends when /run/chaos.requests is removed, or after five minutes.
 """
 
 import os

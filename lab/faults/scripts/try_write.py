@@ -1,6 +1,6 @@
 """Write 1 MiB in the directory that is the argument, and print "written" or the name of the error.
 
-It runs as root, who may use the reserved blocks: if root cannot write, no user can.
+The script runs as root, who may use the reserved blocks: if root cannot write, no user can.
 """
 
 import errno

@@ -21,13 +21,13 @@ from typing import Any
 
 IDLE_TIMEOUT = 600
 CLEANUP_TIMEOUT = 20
-# Nova's rpc_response_timeout. A shorter one would also limit the socket, and reveal a dead broker sooner.
+# Nova's rpc_response_timeout. A shorter value would also limit the socket's timeout, and reveal a dead broker sooner.
 CALL_TIMEOUT = 60
 # A consumer polls for a second at a time.
 LAST_POLL = 1.1
 
 
-class Endpoint:
+class RpcMethods:
     """The methods that the RPC server offers."""
 
     def __init__(self) -> None:
@@ -40,8 +40,11 @@ class Endpoint:
         return number
 
 
-class Service:
-    """Like nova-compute, it has a connection for consuming, one for replies, and a pool for sending."""
+class RpcMessaging:
+    """The RPC connections of one host.
+
+    Like nova-compute, a host has one connection for consuming, one connection for replies, and a pool for sending.
+    """
 
     def __init__(self, job: dict[str, str]) -> None:
         import oslo_messaging as messaging  # noqa: PLC0415 (must follow eventlet's monkey patching)
@@ -50,13 +53,14 @@ class Service:
         directories = [path for path in [f"{job['config']}.d"] if os.path.isdir(path)]
         cfg.CONF([], default_config_files=[job["config"]], default_config_dirs=directories)
         self._transport = messaging.get_rpc_transport(cfg.CONF)
-        # With stable names, this program could take the reply queue of the service whose settings it reads.
+        # With the queue manager's stable queue names, this program could take the reply queue of the service whose
+        # settings it reads.
         with contextlib.suppress(cfg.NoSuchOptError):
             cfg.CONF.set_override("use_queue_manager", False, "oslo_messaging_rabbit")
             self._transport = messaging.get_rpc_transport(cfg.CONF)
         self._topic = job["topic"]
         self._name = job["name"]
-        self.endpoint = Endpoint()
+        self.endpoint = RpcMethods()
         target = messaging.Target(self._topic, self._topic)
         self._server = messaging.get_rpc_server(self._transport, target(server=self._name), [self.endpoint])
         self._client = messaging.RPCClient(self._transport, target, timeout=CALL_TIMEOUT)
@@ -77,7 +81,7 @@ class Service:
         """Delete the queues and exchanges. oslo.messaging has no public way to do that."""
         driver = self._transport._driver
         queues = [consumer.queue_name for consumer in self._server.listener._poll_style_listener.conn._consumers]
-        # A consumer declares its queue again when that is deleted.
+        # A running consumer would declare its queue again after the deletion.
         type(driver._get_connection().connection).consume = lambda *_, **__: time.sleep(CLEANUP_TIMEOUT)
         time.sleep(LAST_POLL)
         channel = driver._get_connection().channel
@@ -93,7 +97,7 @@ class Host:
     def __init__(self, job: dict[str, str], eventlet: Any) -> None:
         self._token = job["token"].encode()
         self._eventlet = eventlet
-        self._starting = eventlet.spawn(Service, job)
+        self._starting = eventlet.spawn(RpcMessaging, job)
         self._idle_timer = eventlet.spawn_after(IDLE_TIMEOUT, self.stop)
 
     def serve(self, connection: socket.socket) -> None:
@@ -114,7 +118,7 @@ class Host:
             with self._eventlet.Timeout(seconds, TimeoutError()):
                 service = self._starting.wait()
                 if action == "exchange":
-                    # The exchange continues after our timeout, as a service's would.
+                    # The exchange of messages continues after our timeout, as it would in a service.
                     self._eventlet.spawn(service.exchange, number, peer, done).wait()
                     return {"done": done}
                 return {"received": service.endpoint.received}
@@ -145,7 +149,7 @@ def main() -> None:
     for descriptor in range(3):
         os.dup2(null, descriptor)
     logging.disable()
-    # As nova-compute and Neutron's agents do.
+    # nova-compute and Neutron's agents also monkey-patch with eventlet.
     eventlet.monkey_patch()
     host = Host(job, eventlet)
     signal.signal(signal.SIGUSR1, lambda *_: eventlet.spawn(host.stop))

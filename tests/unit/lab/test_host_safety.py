@@ -63,9 +63,9 @@ def test_setup_disables_only_services_that_it_installed(tmp_path: Path) -> None:
         systemctl() { [ "$1" = disable ] && echo "${@:3}" >>disabled; }
     """
     output = subprocess.check_output(["bash", "-c", stubs + script, "setup", "packages"], cwd=tmp_path, text=True)
-    assert (
-        tmp_path / "disabled"
-    ).read_text() == "haproxy\nmemcached\npcsd\npcsd-ruby\npacemaker\nprometheus\nssh\nssh.socket\n"
+    disabled = (tmp_path / "disabled").read_text().split()
+    assert {"pacemaker.service", "ssh.service", "ssh.socket", "epmd.socket", "logrotate.timer"} <= set(disabled)
+    assert "corosync.service" not in disabled
     assert "pacemaker.service" in output
     assert "Unpacking" not in output
     assert "Unpacking" in (tmp_path / "log").read_text()

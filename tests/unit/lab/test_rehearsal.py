@@ -18,7 +18,7 @@ from quorate.lib.errors import Problem
 def _saved_lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("QUORATE_STATE", str(tmp_path / "state"))
     monkeypatch.setattr(engine, "connect", lambda: None)
-    state.write("test", state.Record(12, containers=("id",), provisioned=True))
+    state.write("test", state.CreationRecord(12, containers=("id",), provisioned=True))
     state.save_topology("test", layout.topology_text(paths.DEFAULT_TOPOLOGY))
 
 

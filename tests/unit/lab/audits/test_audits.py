@@ -12,7 +12,7 @@ import pytest
 
 from quorate.lab import paths
 from quorate.lab.audits import galera, machine, pacemaker, rabbitmq, runner
-from quorate.lab.audits.evidence import TIMED_OUT, Assessment, Audit, Evidence, Query, Response
+from quorate.lab.audits.evidence import TIMED_OUT, Assessment, Audit, AuditEvidence, Query, QueryResponse
 from quorate.lab.cluster.power import OFF, RUNNING
 from quorate.lab.docker.lab import Lab
 from quorate.lab.layout import read_topology
@@ -25,12 +25,12 @@ SERVICES = frozenset({"galera", "rabbitmq", "keystone", "nova-api", "dashboard"}
 POWER = dict.fromkeys(NODES, RUNNING)
 
 
-def evidence(query: Query, *responses: Response, **more: Any) -> Evidence:
-    return Evidence(NODES, SERVICES, POWER, {query.name: responses}, **more)
+def evidence(query: Query, *responses: QueryResponse, **more: Any) -> AuditEvidence:
+    return AuditEvidence(NODES, SERVICES, POWER, {query.name: responses}, **more)
 
 
-def everywhere(query: Query, text: str) -> Evidence:
-    return evidence(query, *(Response(node, out=text) for node in NODES))
+def everywhere(query: Query, text: str) -> AuditEvidence:
+    return evidence(query, *(QueryResponse(node, out=text) for node in NODES))
 
 
 # -- responses and assessments ----------------------------------------------------------------------------------------
@@ -46,16 +46,16 @@ def test_problems_take_precedence_over_unknowns() -> None:
 
 def test_error_summary_prefers_the_error_line_to_the_usage_text() -> None:
     output = "Error: this command requires the 'rabbit' app to be running\n\nUsage\nrabbitmqctl [--node <node>]\n"
-    assert Response("n1", 64, err=output).error_summary.startswith("Error: this command requires")
-    assert Response("n1", TIMED_OUT, err="not done within 18 s").error_summary == "not done within 18 s"
-    assert Response("n1", 1).error_summary == "(no output) (exit code 1)"
+    assert QueryResponse("n1", 64, err=output).error_summary.startswith("Error: this command requires")
+    assert QueryResponse("n1", TIMED_OUT, err="not done within 18 s").error_summary == "not done within 18 s"
+    assert QueryResponse("n1", 1).error_summary == "(no output) (exit code 1)"
 
 
 def test_crashing_audit_is_unknown() -> None:
-    def crash(_: Evidence) -> Assessment:
+    def crash(_: AuditEvidence) -> Assessment:
         raise ZeroDivisionError("by zero")
 
-    found = runner._evaluate(Audit("broken", crash), Evidence(NODES))
+    (found,) = runner.run_audits(fake_cluster(), [Audit("broken", crash)], frozenset(), timeout=0)
     assert found.value == "unknown"
     assert found.detail == "the audit crashed: ZeroDivisionError: by zero"
 
@@ -67,18 +67,18 @@ def test_slow_first_round_does_not_use_up_the_time_for_retries(
     now = [0.0]
     calls = []
 
-    def gather(*_: object) -> Evidence:
+    def gather(*_: object) -> AuditEvidence:
         now[0] += 2 if calls else 20
-        return Evidence(NODES)
+        return AuditEvidence(NODES)
 
-    def changing(_: Evidence) -> Assessment:
+    def changing(_: AuditEvidence) -> Assessment:
         calls.append(now[0])
         return Assessment("at rest", unknowns=("it is being changed",) if len(calls) < 4 else ())
 
     monkeypatch.setattr(runner, "gather", gather)
     monkeypatch.setattr(runner.time, "monotonic", lambda: now[0])
     monkeypatch.setattr(runner.time, "sleep", lambda _: None)
-    (finding,) = runner._findings(fake_cluster(), [Audit("changes", changing)], frozenset(), timeout)
+    (finding,) = runner.run_audits(fake_cluster(), [Audit("changes", changing)], frozenset(), timeout)
     assert len(calls) == rounds
     assert finding.value == ("valid" if rounds == 4 else "unknown")
 
@@ -86,11 +86,11 @@ def test_slow_first_round_does_not_use_up_the_time_for_retries(
 @pytest.mark.parametrize("audit", runner.AUDITS, ids=lambda audit: audit.name)
 def test_no_audit_is_valid_without_responses(audit: Audit) -> None:
     unreachable = {
-        query.name: tuple(Response(node, error="unreachable, the node is off") for node in NODES)
+        query.name: tuple(QueryResponse(node, error="unreachable, the node is off") for node in NODES)
         for query in audit.queries
     }
     off = dict.fromkeys(NODES, OFF)
-    assert audit.evaluate(Evidence(NODES, SERVICES, off, unreachable)).value != "valid"
+    assert audit.evaluate(AuditEvidence(NODES, SERVICES, off, unreachable)).value != "valid"
 
 
 def test_all_audits_are_unknown_without_docker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -184,10 +184,10 @@ def cib(meta: str = "", constraints: str = "") -> str:
     return CIB.format(meta=meta, constraints=constraints)
 
 
-def cluster_evidence(mon: str = "", config: str = "") -> Evidence:
+def cluster_evidence(mon: str = "", config: str = "") -> AuditEvidence:
     found = everywhere(pacemaker.CRM_MON, mon or crm_mon())
-    responses = tuple(Response(node, out=config or cib()) for node in NODES)
-    return Evidence(NODES, SERVICES, POWER, {**found.responses, pacemaker.CIB.name: responses})
+    responses = tuple(QueryResponse(node, out=config or cib()) for node in NODES)
+    return AuditEvidence(NODES, SERVICES, POWER, {**found.responses, pacemaker.CIB.name: responses})
 
 
 def test_a_healthy_cluster_is_valid() -> None:
@@ -244,14 +244,18 @@ def test_instance_on_a_powered_off_node_is_reported() -> None:
 
 
 def test_two_dcs_are_invalid() -> None:
-    responses = (Response("n1", out=crm_mon(dc="n1")), Response("n2", out=crm_mon()), Response("n3", out=crm_mon()))
+    responses = (
+        QueryResponse("n1", out=crm_mon(dc="n1")),
+        QueryResponse("n2", out=crm_mon()),
+        QueryResponse("n3", out=crm_mon()),
+    )
     assessment = pacemaker.membership(evidence(pacemaker.CRM_MON, *responses))
     assert assessment.value == "invalid"
     assert assessment.detail == "more than one DC: n1, n2"
 
 
 def test_other_nodes_are_audited_when_one_is_powered_off() -> None:
-    responses = (Response("n1", error="unreachable, the node is off"), Response("n2", out=crm_mon()))
+    responses = (QueryResponse("n1", error="unreachable, the node is off"), QueryResponse("n2", out=crm_mon()))
     assessment = pacemaker.membership(evidence(pacemaker.CRM_MON, *responses))
     assert assessment.value == "unknown"
     assert assessment.detail == "n1: unreachable, the node is off"
@@ -323,8 +327,8 @@ def test_side_effects_of_a_cleanup_are_not_configuration_changes() -> None:
     assert pacemaker.changes(cib(), after) == []
 
 
-def copies(*texts: str, earlier: Evidence | None = None) -> Evidence:
-    responses = (Response(node, out=text) for node, text in zip(NODES, texts, strict=True))
+def copies(*texts: str, earlier: AuditEvidence | None = None) -> AuditEvidence:
+    responses = (QueryResponse(node, out=text) for node, text in zip(NODES, texts, strict=True))
     return evidence(pacemaker.CIB, *responses, earlier=earlier)
 
 
@@ -390,7 +394,7 @@ def test_first_crm_verify_error_is_reported() -> None:
         "(is_op_dup) \terror: Operation power-monitor-b is duplicate of power-monitor-60s\n"
         "crm_verify: Errors found during check: config not valid\n"
     )
-    assessment = pacemaker.cib_validity(evidence(pacemaker.VERIFY, Response("n1", 78, err=output)))
+    assessment = pacemaker.cib_validity(evidence(pacemaker.VERIFY, QueryResponse("n1", 78, err=output)))
     assert assessment.value == "invalid"
     assert "power-monitor-b is duplicate of power-monitor-60s" in assessment.detail
 
@@ -433,13 +437,13 @@ def test_rabbitmq_cluster_problems_are_reported(change: dict[str, Any], message:
 
 def test_one_unclustered_broker_is_reported() -> None:
     alone = {**STATUS, "disk_nodes": ["rabbit@n2"], "running_nodes": ["rabbit@n2"]}
-    responses = (Response("n1", out=json.dumps(STATUS)), Response("n2", out=json.dumps(alone)))
+    responses = (QueryResponse("n1", out=json.dumps(STATUS)), QueryResponse("n2", out=json.dumps(alone)))
     assert rabbitmq.cluster(evidence(rabbitmq.STATUS, *responses)).detail.startswith("n2 sees: the members are n2")
 
 
 def test_stopped_broker_is_invalid() -> None:
     output = "Error: this command requires the 'rabbit' app to be running on the target node.\n"
-    assessment = rabbitmq.cluster(evidence(rabbitmq.STATUS, Response("n3", 64, err=output)))
+    assessment = rabbitmq.cluster(evidence(rabbitmq.STATUS, QueryResponse("n3", 64, err=output)))
     assert assessment.value == "invalid"
     assert "the 'rabbit' app" in assessment.detail
 
@@ -473,16 +477,16 @@ def test_a_queue_needs_the_configured_mirrors(parameters: dict[str, str], synchr
     cib = f"<configuration><resources><clone>{primitive}</clone></resources></configuration>"
     queue = {**QUEUES[0], "synchronised_slave_pids": QUEUES[0]["slave_pids"][:synchronised]}
     responses = {
-        rabbitmq.QUEUES.name: (Response("n1", out=json.dumps([queue])),),
-        pacemaker.CIB.name: (Response("n1", out=cib),),
+        rabbitmq.QUEUES.name: (QueryResponse("n1", out=json.dumps([queue])),),
+        pacemaker.CIB.name: (QueryResponse("n1", out=cib),),
     }
-    assert rabbitmq.queues(Evidence(NODES, SERVICES, POWER, responses)).value == verdict
+    assert rabbitmq.queues(AuditEvidence(NODES, SERVICES, POWER, responses)).value == verdict
 
 
 def test_fully_replicated_queues_are_valid() -> None:
     assert [message for queue in QUEUES for message in rabbitmq.queue_problems(queue, NODES)] == []
-    assert rabbitmq.queues(evidence(rabbitmq.QUEUES, Response("n1", out=json.dumps(QUEUES)))).value == "valid"
-    assert rabbitmq.queues(evidence(rabbitmq.QUEUES, Response("n1", out="[\n\n]"))).value == "valid"
+    assert rabbitmq.queues(evidence(rabbitmq.QUEUES, QueryResponse("n1", out=json.dumps(QUEUES)))).value == "valid"
+    assert rabbitmq.queues(evidence(rabbitmq.QUEUES, QueryResponse("n1", out="[\n\n]"))).value == "valid"
 
 
 @pytest.mark.parametrize(
@@ -513,8 +517,8 @@ def state(
     )
 
 
-def galera_evidence(*texts: str, earlier: Evidence | None = None) -> Evidence:
-    responses = (Response(node, out=text) for node, text in zip(NODES, texts, strict=True))
+def galera_evidence(*texts: str, earlier: AuditEvidence | None = None) -> AuditEvidence:
+    responses = (QueryResponse(node, out=text) for node, text in zip(NODES, texts, strict=True))
     return evidence(galera.STATE, *responses, earlier=earlier)
 
 
@@ -541,7 +545,7 @@ def test_galera_node_outside_the_synced_primary_component_is_invalid(text: str, 
 
 def test_unreachable_database_is_invalid() -> None:
     refusal = "ERROR 2002 (HY000): Can't connect to local server through socket '/run/mysqld/mysqld.sock' (2)\n"
-    assessment = galera.component(evidence(galera.STATE, Response("n1", 1, err=refusal)))
+    assessment = galera.component(evidence(galera.STATE, QueryResponse("n1", 1, err=refusal)))
     assert assessment.value == "invalid"
     assert "Can't connect" in assessment.detail
 
@@ -564,7 +568,7 @@ def test_checksum_mismatch_during_writes_is_unknown() -> None:
 
 
 def test_tables_with_heartbeats_may_be_identical_in_different_rounds() -> None:
-    def heartbeats(nova: str, cinder: str, earlier: Evidence | None) -> Evidence:
+    def heartbeats(nova: str, cinder: str, earlier: AuditEvidence | None) -> AuditEvidence:
         tables = (f"nova.services\t{a}\ncinder.services\t{b}\n" for a, b in zip(nova, cinder, strict=True))
         return galera_evidence(*(state(10, 12) + text for text in tables), earlier=earlier)
 
@@ -573,9 +577,9 @@ def test_tables_with_heartbeats_may_be_identical_in_different_rounds() -> None:
     assert galera.data(heartbeats("445", "555", second)).value == "valid"
 
 
-@pytest.mark.parametrize("third", [Response("n3", error="unreachable"), Response("n3", 1, err="ERROR 2002")])
-def test_round_without_one_node_shows_no_table_to_be_identical(third: Response) -> None:
-    earlier = evidence(galera.STATE, Response("n1", out=state(10)), Response("n2", out=state(10)), third)
+@pytest.mark.parametrize("third", [QueryResponse("n3", error="unreachable"), QueryResponse("n3", 1, err="ERROR 2002")])
+def test_round_without_one_node_shows_no_table_to_be_identical(third: QueryResponse) -> None:
+    earlier = evidence(galera.STATE, QueryResponse("n1", out=state(10)), QueryResponse("n2", out=state(10)), third)
     assert galera.data(galera_evidence(state(15), state(17), state(19, table="1"), earlier=earlier)).value == "unknown"
 
 
@@ -612,10 +616,10 @@ def test_persistently_lagging_node_is_invalid() -> None:
 
 
 def test_failed_checksum_query_is_unknown() -> None:
-    broken = Response(
+    broken = QueryResponse(
         "n3", 1, out="WSREP_CLUSTER_STATUS\tPrimary\nbefore\t7\n", err="ERROR 1205 (HY000) at line 9: Lock"
     )
-    responses = (Response("n1", out=state()), Response("n2", out=state()), broken)
+    responses = (QueryResponse("n1", out=state()), QueryResponse("n2", out=state()), broken)
     assessment = galera.data(evidence(galera.STATE, *responses))
     assert assessment.value == "unknown"
     assert "n3 could not be checksummed: ERROR 1205" in assessment.detail
@@ -673,7 +677,7 @@ STRAY = [2497, 1, 2496, 1400000, "S", 1, "uwsgi_python3", "keystone"]
 
 def host_evidence(
     more: list[list[Any]] | None = None, records: dict[str, list[int]] | None = None, free: int = 76 << 30
-) -> Evidence:
+) -> AuditEvidence:
     output = {
         "processes": PROCESSES + (more or []),
         "records": RECORDS if records is None else records,
@@ -720,7 +724,7 @@ def test_zombie_with_threads_counts_as_running() -> None:
 
 
 def test_unconfigured_services_are_not_audited() -> None:
-    other = Evidence(NODES, frozenset({"galera"}), POWER, host_evidence([STRAY]).responses)
+    other = AuditEvidence(NODES, frozenset({"galera"}), POWER, host_evidence([STRAY]).responses)
     assert machine.orphans(other).value == "valid"
 
 
@@ -738,9 +742,9 @@ def test_a_full_disk_is_found() -> None:
 
 
 def test_stopped_node_and_broken_gateway_are_reported() -> None:
-    snapshot = Evidence(NODES, SERVICES, {**POWER, "n2": "paused"}, machine_problems=("gateway is exited",))
+    snapshot = AuditEvidence(NODES, SERVICES, {**POWER, "n2": "paused"}, machine_problems=("gateway is exited",))
     assert machine.power(snapshot).problems == ("n2 is paused", "gateway is exited")
-    assert machine.power(Evidence(NODES, SERVICES, POWER, machine_problems=())).value == "valid"
+    assert machine.power(AuditEvidence(NODES, SERVICES, POWER, machine_problems=())).value == "valid"
 
 
 def test_audits_refer_to_known_services() -> None:

@@ -11,7 +11,7 @@ from quorate.lab.chaos import runner, scenarios
 from quorate.lab.chaos.scenario import FAILOVER_LIMIT, RELAPSE_TIME, SERVER_WORKLOADS, Scenario, with_limits
 from quorate.lab.chaos.sick import SLOW_LIMIT
 from quorate.lab.faults import partitions
-from quorate.lab.faults.incidents import Incident
+from quorate.lab.faults.incidents import ScriptedIncident
 from quorate.lab.faults.network import Loss, Partition
 from quorate.lab.faults.operations import Maintenance, Refresh, Restart, RollingRestart
 from quorate.lab.faults.schedule import Schedule
@@ -27,9 +27,9 @@ def hits_one_controller(scenario: Scenario) -> bool:
         return False
     if isinstance(fault, Partition):
         return fault.shape not in (partitions.BRIDGE, partitions.TOTAL)
-    if isinstance(fault, Incident) and fault.is_shared:
+    if isinstance(fault, ScriptedIncident) and fault.is_shared:
         return False
-    nodes = fault.crash if isinstance(fault, Incident) else getattr(fault, "which", None)
+    nodes = fault.crash if isinstance(fault, ScriptedIncident) else getattr(fault, "which", None)
     return nodes in (None, ONE_RANDOM_NODE) or (isinstance(nodes, NodesAt) and len(nodes.positions) == 1)
 
 
@@ -61,7 +61,7 @@ def test_every_fault_of_one_controller_is_judged(group: str) -> None:
 
 def test_harmless_faults_are_judged_by_an_audit_instead() -> None:
     for scenario in scenarios.select(["harmless"]):
-        assert scenario.restraint
+        assert scenario.restriction
         assert scenario.audit
 
 

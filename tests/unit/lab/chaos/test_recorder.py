@@ -17,7 +17,7 @@ from quorate.lab.checkers.base import Checker
 from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.docker.lab import Lab
 from quorate.lab.history import FAIL, HARNESS_ERROR, INFO, MISSED, OK, History, HistoryLog, Op, read_history
-from quorate.lab.workloads.base import Call, LoadProfile, Refused, Rejected, Session, Uncertain
+from quorate.lab.workloads.base import Call, LoadProfile, Refused, Rejected, Uncertain, WorkloadSession
 from tests.support.simulated_time import SimulatedTime
 
 ENDPOINTS = tuple(Endpoint(name, f"10.0.0.{number}") for number, name in enumerate("abc", 1))
@@ -76,7 +76,7 @@ class FakeWorkload:
     def prepare(self, lab: Lab) -> None:
         """Nothing to prepare."""
 
-    def open(self) -> Session:
+    def open(self) -> WorkloadSession:
         with self.lock:
             self.opened += 1
         return FakeSession(self)
@@ -123,7 +123,7 @@ class InterruptibleSession(FakeSession):
 
 
 class InterruptibleWorkload(FakeWorkload):
-    def open(self) -> Session:
+    def open(self) -> WorkloadSession:
         super().open()
         return InterruptibleSession(self)
 

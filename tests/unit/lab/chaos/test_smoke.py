@@ -52,7 +52,7 @@ def test_faults_and_workloads_follow_the_topology(topology: Path, database: list
         assert ("queue-mirrored" in loads) == scenario.name.endswith(("rabbitmq", "power-off"))
 
 
-def test_a_saturated_host_excuses_a_timeout_but_not_a_lost_row() -> None:
+def test_a_saturated_host_exempts_a_timeout_but_not_a_lost_row() -> None:
     api, rows = (HistoryBuilder(name).warm().fault() for name in ("ping-nova-api", "sql-set"))
     api.op(FAIL, "ping").ok("ping")
     rows.op(OK, "insert", 7)

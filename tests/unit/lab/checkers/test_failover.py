@@ -60,7 +60,7 @@ def test_confirmed_casts_and_later_fanouts_must_arrive(received: object, value: 
 
 @pytest.mark.parametrize(("outage", "value"), [(10, VALID), (19, INVALID)])
 @pytest.mark.parametrize("name", ["disk-full-rabbitmq", "disk-full-galera", "partition-isolate-tcp-25672"])
-def test_rabbitmqs_alarm_and_net_tick_are_no_excuse(name: str, outage: int, value: str) -> None:
+def test_rabbitmqs_alarm_and_net_tick_are_no_exemption(name: str, outage: int, value: str) -> None:
     history = HistoryBuilder("keystone").warm().fault()
     for second in range(30):
         (history.fail if second < outage else history.ok)("issue").wait(1)

@@ -10,7 +10,7 @@ import requests.exceptions
 
 from quorate.lab import paths
 from quorate.lab.cluster.power import OFF, PAUSED, RUNNING
-from quorate.lab.docker import engine, machines
+from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults import helpers
 from quorate.lab.layout import read_topology
@@ -83,12 +83,13 @@ def test_running_nodes_are_found_without_running_a_command(lab: Lab, client: Mag
 
 
 @pytest.mark.parametrize(
-    ("status", "message"), [("exited", "gateway is exited"), ("running", "the fencing gateway does not answer")]
+    ("status", "message"),
+    [("exited", "gateway is exited"), ("running", "the fencing gateway does not answer (refused)")],
 )
 def test_missing_and_misaddressed_containers_are_reported(
     lab: Lab, client: MagicMock, monkeypatch: pytest.MonkeyPatch, status: str, message: str
 ) -> None:
-    monkeypatch.setattr(machines, "_gateway_problem", lambda address: "does not answer")
+    monkeypatch.setattr("socket.create_connection", MagicMock(side_effect=OSError("refused")))
     client.containers.list.return_value = [
         container("n1", "running", "172.30.77.11"),
         container("n2", "running"),

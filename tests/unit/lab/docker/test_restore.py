@@ -15,7 +15,7 @@ import pytest
 from quorate.admin.workstation.progress import Progress
 from quorate.lab import services
 from quorate.lab.audits import runner
-from quorate.lab.audits.runner import Finding
+from quorate.lab.audits.runner import AuditFinding
 from quorate.lab.chaos import runner as run
 from quorate.lab.chaos import suite
 from quorate.lab.chaos.scenario import Scenario
@@ -29,9 +29,9 @@ from tests.support import chaos_runs as runs
 from tests.support.lab.fake_cluster import answer_healthy, crm_mon_xml, fake_cluster
 from tests.support.remote import FakeRemote
 
-DIFFERS = Finding("galera data", INVALID, "table a differs")
-PASSED = Finding("resources", VALID, "all active")
-UNREACHABLE = Finding("cib copies", UNKNOWN, "n1 is unreachable")
+DIFFERS = AuditFinding("galera data", INVALID, "table a differs")
+PASSED = AuditFinding("resources", VALID, "all active")
+UNREACHABLE = AuditFinding("cib copies", UNKNOWN, "n1 is unreachable")
 
 
 class World:
@@ -40,7 +40,7 @@ class World:
     def __init__(self, folder: Path) -> None:
         self.calls: list[str] = []
         self.quorate = True
-        self.found: tuple[Finding, ...] = (PASSED,)
+        self.found: tuple[AuditFinding, ...] = (PASSED,)
         self.audited_cibs: list[str] = []
         """The reference CIB passed to each audit run."""
         self.remote = answer_healthy(FakeRemote(("n1", "n2"), default=""), "galera-clone")
@@ -66,7 +66,7 @@ class World:
 def world(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> World:
     created = World(tmp_path / "state")
 
-    def audited(cluster: ClusterUnderTest, cib_before: str = "", timeout: float = 0.0) -> Iterator[Finding]:
+    def audited(cluster: ClusterUnderTest, cib_before: str = "", timeout: float = 0.0) -> Iterator[AuditFinding]:
         created.audited_cibs.append(cib_before)
         yield from created.found
 
@@ -155,7 +155,7 @@ def test_lab_that_fails_an_audit_is_recreated(world: World) -> None:
 
 
 def test_findings_of_a_new_lab_do_not_trigger_another_rebuild(world: World) -> None:
-    stray = Finding("processes", INVALID, "stray process")
+    stray = AuditFinding("processes", INVALID, "stray process")
 
     def recreate() -> None:
         world.calls.append("recreated")

@@ -36,7 +36,7 @@ def test_unusable_site_directory_raises() -> None:
 
 
 def test_record_round_trip() -> None:
-    record = state.Record(12, ("a", "b"), provisioned=True)
+    record = state.CreationRecord(12, ("a", "b"), provisioned=True)
     state.write("alpha", record)
     assert state.read("alpha") == record
 

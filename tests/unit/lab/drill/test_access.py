@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from openstack.config import loader
 
-from quorate.lab.cluster.clients import Login
+from quorate.lab.cluster.clients import KeystoneLogin
 from quorate.lab.drill.access import Cloud, read_cloud
 from quorate.lib.errors import Problem
 
@@ -47,7 +47,7 @@ def test_options_mean_what_they_mean_to_openstacksdk(path: Path, options: str, e
 
 def test_the_login_and_the_urls(path: Path) -> None:
     auth = f"auth: {{{URL}, username: me, password: 123, domain_name: corp, tenant_id: p}}"
-    login = Login({"name": "me", "domain": {"name": "corp"}}, "123", {"id": "p"})
+    login = KeystoneLogin({"name": "me", "domain": {"name": "corp"}}, "123", {"id": "p"})
     urls = {"identity": "https://cloud.test/identity/v3", "compute": "http://n", "block-storage": "http://c"}
     overrides = "compute_endpoint: 'http://n', block_storage_endpoint_override: 'http://c'"
     assert read(path, f"{auth}, {overrides}") == Cloud(login, urls)

@@ -29,7 +29,7 @@ from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.cluster.under_test import NEEDS_MACHINES
 from quorate.lab.drill import arrival, discovery, leftovers, plan, review, undo
 from quorate.lab.drill.cluster import RealCluster
-from quorate.lab.drill.discovery import Client
+from quorate.lab.drill.discovery import ClientSettings
 from quorate.lab.drill.targets import Targets
 from quorate.lab.faults.base import NotInjected
 from quorate.lab.faults.process import Signal, SignalName
@@ -81,7 +81,7 @@ def test_only_enabled_clones_on_all_nodes_are_services() -> None:
 
 def test_the_last_fragment_decides_how_a_service_connects() -> None:
     brokers = (("192.0.2.11", 5673), ("2001:db8::1", 5671))
-    expected = Client(
+    expected = ClientSettings(
         project="nova",
         node="n1",
         database=("127.0.0.1", 3307),
@@ -110,7 +110,7 @@ def test_queues_are_mirrored_only_by_the_winning_policy_before_rabbitmq_4() -> N
     assert not review.is_mirrored([mirror, other], "3.10.8\n")
     assert not review.is_mirrored([mirror], "4.0.5\n")
     assert not review.is_mirrored([], "3.10.8\n")
-    clients = [Client("nova", "n1", brokers=(("a", 1),), quorum_queues=quorum) for quorum in (True, False)]
+    clients = [ClientSettings("nova", "n1", brokers=(("a", 1),), quorum_queues=quorum) for quorum in (True, False)]
     assert [len(list(review.queues([each], {"/": False}))) for each in clients] == [0, 1]
 
 

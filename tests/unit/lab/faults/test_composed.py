@@ -12,7 +12,7 @@ from quorate.lab import paths
 from quorate.lab.chaos import composed, scenarios
 from quorate.lab.faults.base import NotInjected
 from quorate.lab.faults.composed import draw
-from quorate.lab.faults.composed.effect import Action
+from quorate.lab.faults.composed.effect import EffectAction
 from quorate.lab.faults.composed.fault import HARMLESS_PAUSE, breaks_ring
 from quorate.lab.faults.composed.names import parse
 from quorate.lab.faults.composed.vocabulary import EFFECTS, listing
@@ -44,7 +44,7 @@ def test_the_draws_cover_every_action_rhythm_and_role_on_one_node():
     parts = [part for fault in drawn for part in fault.parts]
     assert all(fault.hits_one_node for fault in drawn)
     assert {len(fault.parts) for fault in drawn} == {1, 2}
-    assert {part.effect.name.partition("-")[0] for part in parts} == set(Action) - {Action.RUN}
+    assert {part.effect.name.partition("-")[0] for part in parts} == set(EffectAction) - {EffectAction.RUN}
     assert {bool(part.rhythm.period) for part in parts} == {False, True}
     assert {part.which for part in parts} == {NodesAt(role) for role in Role}
 

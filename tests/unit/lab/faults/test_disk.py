@@ -20,7 +20,7 @@ import pytest
 from quorate.lab.docker import disks
 from quorate.lab.faults.composed.disks import COUNT_WRITES
 from quorate.lab.guard.cgroups import ExhaustMemory
-from quorate.lab.guard.container import CGROUPS, Container, Program
+from quorate.lab.guard.container import CGROUPS, Container, ProgramSelector
 from quorate.lab.guard.disks import ThrottleDisk
 from quorate.lab.guard.requester import guarded
 from quorate.lab.healing import retry
@@ -214,7 +214,7 @@ def test_oom_killer_ends_only_the_chosen_process(init: subprocess.Popen[bytes]) 
     ):
         for group in (processes, memory):
             (group / "cgroup.procs").write_text(str(victim.pid))
-        program = Program((Path(f"/proc/{victim.pid}/comm").read_text().strip(),))
+        program = ProgramSelector((Path(f"/proc/{victim.pid}/comm").read_text().strip(),))
         with guarded(Container(init.pid, memory.name), ExhaustMemory((program,)), 60):
             assert victim.wait(30) == -9
         assert init.poll() is None

@@ -11,7 +11,7 @@ import pytest
 from quorate.lab.chaos.health import HEALTH
 from quorate.lab.chaos.scenarios import SCENARIOS
 from quorate.lab.faults.composed.fault import ComposedFault
-from quorate.lab.faults.incidents import Incident, command_for
+from quorate.lab.faults.incidents import ScriptedIncident, command_for
 from quorate.lab.faults.roles import Role
 from quorate.lib.system.host import Result
 from tests.support.lab.fake_cluster import fake_cluster, run_here
@@ -20,7 +20,7 @@ from tests.support.remote import FakeRemote
 
 def test_scripts_of_the_health_group_are_valid_shell() -> None:
     for fault in (each.fault for each in HEALTH):
-        if isinstance(fault, Incident):
+        if isinstance(fault, ScriptedIncident):
             for script in (fault.cause, fault.correction, fault.expectation):
                 subprocess.run(["sh", "-nc", script], check=True)
 
@@ -33,7 +33,7 @@ def test_no_disk_recovers_before_its_scenario_heals_it() -> None:
 @pytest.mark.parametrize(("ending", "finding"), [("true", ""), ("echo noise >&2; echo why >&2; false", "n2: why")])
 def test_expectation_runs_after_the_correction(tmp_path: Path, ending: str, finding: str) -> None:
     rows = tmp_path / "rows"
-    fault = Incident(
+    fault = ScriptedIncident(
         name="x",
         description="x",
         service="galera",
@@ -50,7 +50,7 @@ def test_expectation_runs_after_the_correction(tmp_path: Path, ending: str, find
 
 def test_fault_that_ends_with_the_boot_is_healed_by_fencing() -> None:
     cluster = fake_cluster(FakeRemote().on("sh", run_here))
-    with Incident(
+    with ScriptedIncident(
         name="x", description="x", service="galera", position=1, cause="true", correction="false", ends_with_boot=True
     ).inject(cluster, random.Random(0)):
         cluster.power.off("n1")
@@ -69,7 +69,7 @@ def test_files_are_damaged_and_their_process_is_killed(tmp_path: Path, damage: s
 def test_fault_hits_the_writer_and_notices_a_restart() -> None:
     output = ["galera-writer,n1,0", "galera-writer,n2,1", "keystone.pid:1"]
     cluster = fake_cluster(FakeRemote().on("sh", lambda *_: Result(0, "\n".join(output), "")))
-    fault = Incident(
+    fault = ScriptedIncident(
         name="x", description="x", service="galera", position=Role.WRITER, cause="true", restarts_nothing=True
     )
     with fault.inject(cluster, random.Random(0)) as injected:

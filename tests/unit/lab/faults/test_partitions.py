@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quorate.lab.faults import partitions
-from quorate.lab.faults.partitions import Shape
+from quorate.lab.faults.partitions import PartitionShape
 
 clusters = st.integers(2, 7).map(lambda count: [f"n{number}" for number in range(1, count + 1)])
 SYMMETRIC = (partitions.ISOLATE, partitions.HALVES, partitions.BRIDGE, partitions.TOTAL)
@@ -24,7 +24,7 @@ def reaches(nodes: list[str], cut: frozenset[partitions.Pair], one: str, other: 
 
 @pytest.mark.parametrize("shape", SHAPES, ids=lambda shape: shape.name)
 @given(nodes=clusters, seed=st.integers())
-def test_cuts_only_between_different_nodes_of_the_cluster(shape: Shape, nodes: list[str], seed: int) -> None:
+def test_cuts_only_between_different_nodes_of_the_cluster(shape: PartitionShape, nodes: list[str], seed: int) -> None:
     random.Random(seed).shuffle(nodes)
     for source, destination in shape.cut(nodes):
         assert source != destination
@@ -33,13 +33,13 @@ def test_cuts_only_between_different_nodes_of_the_cluster(shape: Shape, nodes: l
 
 @pytest.mark.parametrize("shape", SYMMETRIC, ids=lambda shape: shape.name)
 @given(nodes=clusters)
-def test_is_symmetric(shape: Shape, nodes: list[str]) -> None:
+def test_is_symmetric(shape: PartitionShape, nodes: list[str]) -> None:
     cut = shape.cut(nodes)
     assert cut == frozenset((destination, source) for source, destination in cut)
 
 
 @pytest.mark.parametrize("shape", SHAPES, ids=lambda shape: shape.name)
-def test_cuts_something_between_three_nodes(shape: Shape) -> None:
+def test_cuts_something_between_three_nodes(shape: PartitionShape) -> None:
     assert shape.cut(["n1", "n2", "n3"])
 
 

@@ -11,7 +11,7 @@ import pytest
 from quorate.lab.cluster.power import RUNNING, BootState
 from quorate.lab.faults.base import NotInjected
 from quorate.lab.faults.composed.effect import Effect, Hit
-from quorate.lab.faults.composed.part import LASTING, Part, Rhythm
+from quorate.lab.faults.composed.part import LASTING, FaultPart, Rhythm
 from quorate.lab.faults.composed.pulses import in_rhythm
 from quorate.lab.faults.helpers import wait_until
 from quorate.lab.guard.requester import NoEffect
@@ -38,7 +38,7 @@ class Node:
     def held(self, rhythm):
         cluster = SimpleNamespace(power=SimpleNamespace(state=lambda node: BootState(RUNNING, self.boot)))
         effect = Effect(name="stop-it", clause="it hangs", occupies=frozenset(), hold=self.hold)
-        return in_rhythm(Part(effect, rhythm=rhythm), Hit(cluster, "n1"))
+        return in_rhythm(FaultPart(effect, rhythm=rhythm), Hit(cluster, "n1"))
 
 
 def test_pulses_repeat_and_the_last_one_has_ended_after_ctrl_c():

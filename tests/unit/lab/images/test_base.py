@@ -13,7 +13,9 @@ from quorate.lib.errors import Unavailable
 
 
 def test_a_missing_keyring_stops_the_build(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(base, "_try_pull", lambda *_: False)
+    offline = Mock()
+    offline.api.pull.return_value = [{"error": "no route to the registry"}]
+    monkeypatch.setattr("docker.DockerClient.from_env", lambda **_: offline)
     monkeypatch.setattr(apt, "KEYRING", str(tmp_path / "missing.gpg"))
     sources = apt.Sources("bookworm", "http://a.example/debian", "http://s.example/debian-security")
     with pytest.raises(Unavailable, match="debian-archive-keyring"):

@@ -16,7 +16,7 @@ from quorate.lab.checkers.availability import Availability
 from quorate.lab.report import write
 from quorate.lab.report.comparison import COUNT, LATENCY, SECONDS, Comparison, Metric, compare
 from quorate.lab.report.html import render_comparison
-from quorate.lab.report.model import write_atomically
+from quorate.lab.report.model import save
 from quorate.lib.errors import Problem
 from tests.support import chaos_runs as runs
 
@@ -117,7 +117,7 @@ def test_ratios_and_trends() -> None:
 
 
 def test_html_page_is_complete_and_deterministic(comparison: Comparison, tmp_path: Path) -> None:
-    page = write_atomically(tmp_path / "new" / "side.html", render_comparison(comparison)).read_text(encoding="utf-8")
+    page = save(tmp_path / "new" / "side.html", render_comparison(comparison)).read_text(encoding="utf-8")
     assert page.startswith("<!DOCTYPE html>")
     tree = lxml.html.fromstring(page)
     assert [heading.text for heading in tree.findall(".//section/header/h2")] == ["kill-galera", "power-off"]
@@ -151,7 +151,7 @@ def test_error_names_the_invalid_report(tmp_path: Path, which: int) -> None:
         (None, "bad: not a report directory: report.json is missing"),
         ("{", "bad/report.json:1: not JSON: "),
         ('{"format": 99}', "bad/report.json: format 99 is newer than this version of quorate, which reads up to 2"),
-        ('{"format": 1}', "bad/report.json: format 1 has no failover times. Run the scenarios again"),
+        ('{"format": 1}', "bad/report.json: Object missing required field `header`"),
         ('{"format": 2}', "bad/report.json: Object missing required field `header`"),
     ):
         if text is not None:

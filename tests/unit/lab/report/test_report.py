@@ -131,9 +131,9 @@ def test_a_newer_format(tmp_path: Path) -> None:
     assert message == "report.json: format 3 is newer than this version of quorate, which reads up to 2"
 
 
-def test_an_older_format_is_refused_with_advice(tmp_path: Path) -> None:
-    message = read_error(tmp_path, '{"format": 1, "anything": "else"}')
-    assert message.startswith("report.json: format 1 has no failover times. Run the scenarios again")
+def test_a_malformed_report_of_format_1(tmp_path: Path) -> None:
+    message = read_error(tmp_path, '{"format": 1, "entries": [{"verdicts": 1, "loads": [7]}]}')
+    assert message.endswith("- at `$.entries[0].verdicts`")
 
 
 @pytest.mark.parametrize(

@@ -26,8 +26,8 @@ from quorate.lab.services import SERVICES
 from quorate.lab.workloads import amqp, dashboard, identity, keystone, nova_api, ping, sql
 from quorate.lab.workloads.base import Call, Interruptible, LoadProfile, Refused, Workload
 from quorate.lab.workloads.heartbeats import Heartbeats
-from quorate.lab.workloads.keystone import Keystone
-from quorate.lab.workloads.nova_api import NovaApi
+from quorate.lab.workloads.keystone import KeystoneWorkload
+from quorate.lab.workloads.nova_api import NovaApiWorkload
 from quorate.lab.workloads.queue import queue_quorum
 from quorate.lab.workloads.sql_register import SqlRegister
 from quorate.lib.errors import Problem
@@ -108,7 +108,7 @@ def test_registers_are_all_written_and_reads_never_stop() -> None:
 
 
 def test_only_acknowledged_objects_are_deleted_each_once() -> None:
-    load = NovaApi()
+    load = NovaApiWorkload()
     created = set()
     deleted = []
     for index, call in enumerate(itertools.islice(load.ops(), 600)):
@@ -125,7 +125,7 @@ def test_only_acknowledged_objects_are_deleted_each_once() -> None:
 
 
 def test_objects_left_by_failed_requests_do_not_exhaust_the_quota() -> None:
-    load = NovaApi()
+    load = NovaApiWorkload()
     existing: set[str] = set()
     for index, call in enumerate(itertools.islice(load.ops(), 6000)):
         outcome = INFO if index % 200 < 40 else OK
@@ -138,7 +138,7 @@ def test_objects_left_by_failed_requests_do_not_exhaust_the_quota() -> None:
 
 
 def test_tokens_are_validated_elsewhere_and_revoked_once() -> None:
-    load = Keystone()
+    load = KeystoneWorkload()
     load._nodes = ("n1", "n2", "n3")
     issued: set[int] = set()
     revoked: list[int] = []
@@ -227,13 +227,13 @@ def prepared(name: str, port: int, monkeypatch: pytest.MonkeyPatch) -> Workload:
     for module in (amqp, dashboard, identity, keystone, nova_api, sql):
         monkeypatch.setattr(module, "PORT", port)
     load = workloads.make(name)
-    if isinstance(load, Keystone | SqlRegister):
+    if isinstance(load, KeystoneWorkload | SqlRegister):
         load._nodes = ("here",)
     if isinstance(load, Heartbeats):
         load.use_nodes(["here"], lambda: sql.ConnectionPool("database", "password", NdbCommits.DURABLE, port=port))
     if isinstance(load, ping.Ping):
         load._open = {
-            "amqp": lambda: ping.QueueSession(("user", "password"), "queue"),
+            "amqp": lambda: ping.QueuePingSession(("user", "password"), "queue"),
             "mysql": lambda: ping.DatabaseSession("database", "password", NdbCommits.DURABLE),
             "http": lambda: ping.HttpSession(port, "/", {}),
         }[protocol(load)]
@@ -301,8 +301,8 @@ def test_draining_a_deleted_queue_returns_no_messages(
 ) -> None:
     session = queue_quorum().open()
     error = ChannelClosedByBroker(code, message)
-    monkeypatch.setattr(session, "_take", lambda *_: (_ for _ in ()).throw(error))
-    monkeypatch.setattr(amqp.ChannelPool, "get", lambda *_: None)
+    channel = Mock(basic_get=Mock(side_effect=error))
+    monkeypatch.setattr(amqp.ChannelPool, "get", lambda *_: channel)
     if gone:
         assert session.invoke(Call("drain"), Endpoint("n1", "127.0.0.1"), 1.0) == []
     else:

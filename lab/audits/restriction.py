@@ -1,4 +1,4 @@
-"""Check that a harmless fault has made the cluster stop no member and evict no node."""
+"""Check that the cluster has stopped no member and evicted no node during a harmless fault."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
-from quorate.lab.audits.runner import Finding
+from quorate.lab.audits.runner import AuditFinding
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
 from quorate.lab.cluster.decisions import decisions
 from quorate.lab.cluster.under_test import ClusterUnderTest
@@ -38,8 +38,8 @@ def snapshot(cluster: ClusterUnderTest, node: str) -> Snapshot:
 
 
 @dataclass(frozen=True)
-class Restraint:
-    """What must not happen during a fault. No node may ever be evicted or rebooted.
+class Restriction:
+    """The actions that the cluster must not take during a fault. No node may ever be evicted or rebooted.
 
     Attributes:
         restarts: A shell pattern for the resources that the fault itself restarts on the nodes that it hits.
@@ -49,7 +49,7 @@ class Restraint:
     restarts: str = ""
     allows_stops: bool = False
 
-    def audit(self, cluster: ClusterUnderTest, before: Mapping[str, Snapshot], hit: Collection[str]) -> Finding:
+    def audit(self, cluster: ClusterUnderTest, before: Mapping[str, Snapshot], hit: Collection[str]) -> AuditFinding:
         """Compare each node with its state *before* the fault. The result is unknown if a node cannot be read."""
         name = "nothing evicted" if self.allows_stops else "nothing stopped or evicted"
         violations: list[str] = []
@@ -62,10 +62,10 @@ class Restraint:
             except Failed as failure:
                 errors.append(str(failure))
         if violations:
-            return Finding(name, INVALID, "; ".join(violations))
+            return AuditFinding(name, INVALID, "; ".join(violations))
         if errors:
-            return Finding(name, UNKNOWN, "; ".join(errors))
-        return Finding(name, VALID, "as expected")
+            return AuditFinding(name, UNKNOWN, "; ".join(errors))
+        return AuditFinding(name, VALID, "as expected")
 
     def _violations(self, cluster: ClusterUnderTest, node: str, before: Snapshot, *, is_hit: bool) -> Iterator[str]:
         if cluster.power.state(node).boot != before.boot:

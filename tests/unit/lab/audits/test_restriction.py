@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from quorate.lab.audits.restraint import Restraint, snapshot
+from quorate.lab.audits.restriction import Restriction, snapshot
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
 from quorate.lab.docker import restore
 from tests.support.lab.fake_cluster import fake_cluster
@@ -25,26 +25,26 @@ def remote() -> FakeRemote:
 
 
 @pytest.mark.parametrize(
-    ("restraint", "node", "command", "answer", "expected"),
+    ("restriction", "node", "command", "answer", "expected"),
     [
-        (Restraint(), "n1", "ls", "galera.pid\n", VALID),
-        (Restraint(), "n1", "quorate-sentinel", status("cut off"), INVALID),
-        (Restraint(), "n1", "quorate-sentinel", "{}", UNKNOWN),
-        (Restraint(), "n3", "sh", "galera.pid:2 2\n", INVALID),
-        (Restraint(restarts="galera"), "n3", "sh", "galera.pid:2 2\n", VALID),
-        (Restraint(restarts="galera"), "n1", "sh", "galera.pid:2 2\n", INVALID),
-        (Restraint(restarts="*"), "n3", "quorate-sentinel", status("cut off"), INVALID),
-        (Restraint(allows_stops=True), "n1", "quorate-sentinel", status("cut off"), VALID),
-        (Restraint(allows_stops=True), "n1", "quorate-sentinel", status("evict"), INVALID),
+        (Restriction(), "n1", "ls", "galera.pid\n", VALID),
+        (Restriction(), "n1", "quorate-sentinel", status("cut off"), INVALID),
+        (Restriction(), "n1", "quorate-sentinel", "{}", UNKNOWN),
+        (Restriction(), "n3", "sh", "galera.pid:2 2\n", INVALID),
+        (Restriction(restarts="galera"), "n3", "sh", "galera.pid:2 2\n", VALID),
+        (Restriction(restarts="galera"), "n1", "sh", "galera.pid:2 2\n", INVALID),
+        (Restriction(restarts="*"), "n3", "quorate-sentinel", status("cut off"), INVALID),
+        (Restriction(allows_stops=True), "n1", "quorate-sentinel", status("cut off"), VALID),
+        (Restriction(allows_stops=True), "n1", "quorate-sentinel", status("evict"), INVALID),
     ],
 )
 def test_verdict(
-    *, remote: FakeRemote, restraint: Restraint, node: str, command: str, answer: str, expected: str
+    *, remote: FakeRemote, restriction: Restriction, node: str, command: str, answer: str, expected: str
 ) -> None:
     cluster = fake_cluster(remote)
     before = {name: snapshot(cluster, name) for name in cluster.nodes}
     remote.on(command, answer, node=node)
-    assert restraint.audit(cluster, before, hit=["n3"]).value == expected
+    assert restriction.audit(cluster, before, hit=["n3"]).value == expected
 
 
 def test_a_reboot_is_invalid_even_if_no_sentinel_answers(remote: FakeRemote) -> None:
@@ -53,7 +53,7 @@ def test_a_reboot_is_invalid_even_if_no_sentinel_answers(remote: FakeRemote) -> 
     cluster.power.off("n1")
     cluster.power.on("n1")
     remote.on("quorate-sentinel", "")
-    assert Restraint(allows_stops=True).audit(cluster, before, hit=["n1"]).value == INVALID
+    assert Restriction(allows_stops=True).audit(cluster, before, hit=["n1"]).value == INVALID
 
 
 def test_the_next_scenario_waits_for_an_open_decision(remote: FakeRemote, monkeypatch: pytest.MonkeyPatch) -> None:
