@@ -25,9 +25,9 @@ VIP ?=
 # Its peer: the agents of ocf:heartbeat, or keepalived and HAProxy with Kolla-Ansible's settings, which implies VIP=1.
 PEER ?= heartbeat
 REPORT := $(or $(REPORT),chaos-$(shell date +%Y%m%d-%H%M%S))
-# The parts that `make test-all` or `make soak` runs (by default all of them), and the directory for their JUnit XML.
-PARTS ?=
-RESULTS ?= build/junit
+# The jobs for `make nightly` (by default all of them), and the stages for `make stage`. See tests/gate/stages.py.
+JOB ?=
+STAGE ?=
 PEER_heartbeat = --name $(LAB)-heartbeat --topology lab/topologies/heartbeat$(if $(VIP),-vip).yaml
 PEER_keepalived = --name $(LAB) --peer keepalived --topology lab/topologies/vip.yaml
 ROUND = $(QUORATE) chaos run $(SCENARIOS) --seed $$round
@@ -35,6 +35,10 @@ UP = $(QUORATE) lab up --name $(LAB) --release $(RELEASE) --db $(DB) --profile $
 # The tests of one file run in one process, because they share expensive fixtures.
 OFFLINE = $(BIN)/pytest --numprocesses 4 --dist loadfile tests/unit tests/conformance
 UNLESS_ROOT = $(if $(filter 0,$(shell id -u)),, and not root)
+# The offline tests run these programs and libraries. Debian 13 has a package for each fence agent.
+FENCE_AGENTS = $(if $(filter 13.%,$(shell cat /etc/debian_version 2>/dev/null)),fence-agents-apc fence-agents-ipmilan,fence-agents)
+TEST_PACKAGES = corosync erlang-base $(FENCE_AGENTS) git haproxy ipmitool logrotate memcached nftables openssh-server pcs \
+  python3-oslo.config python3-pyghmi resource-agents shellcheck socat systemd
 export QUORATE_LAB = $(LAB)
 export QUORATE_SUBNET = $(SUBNET)
 export QUORATE_RELEASE = $(RELEASE)
@@ -79,17 +83,21 @@ offline-tests: $(VENV)/.installed
 	MAKEFLAGS= $(OFFLINE) -m 'not slow$(UNLESS_ROOT)'
 
 .PHONY: test-lab
-test-lab: part-core ## On the lab: load the CIB, run ocf-tester, kill each service, fence a node, cause a total outage
+test-lab: engine $(VENV)/.installed ## On the lab: load the CIB, run ocf-tester, kill each service, fence a node, cause a total outage
+	$(UP)
+	$(BIN)/pytest --verbose --durations 15 --junit-xml build/junit/core.xml -m lab tests/lab --stage core
 
 .PHONY: test-all
-test-all: ## Run both, and test the reference clusters, NDB, migration and what has lost data; removes the lab (PARTS)
-	$(call run_parts,$(TEST_ALL_PARTS))
+test-all: engine packages $(VENV)/.installed ## Run or resume the release gate, which ends with one verdict; removes the lab
+	$(BIN)/python -m tests.gate all
 
-.PHONY: soak
-soak: ## Run the rest: the full matrices, QEMU, Khepri, Tempest and random faults; removes the lab (PARTS)
-	$(call run_parts,$(SOAK_PARTS))
+.PHONY: nightly
+nightly: engine packages $(VENV)/.installed ## Run or resume the nightly jobs, which have all other tests; removes the lab (JOB)
+	$(BIN)/python -m tests.gate nightly $(JOB)
 
-include tests/parts.mk
+.PHONY: stage
+stage: engine packages $(VENV)/.installed ## Run stages of the gate or of the nightly jobs; removes the lab (STAGE)
+	$(BIN)/python -m tests.gate stage $(STAGE)
 
 .PHONY: check
 check: $(VENV)/.installed docs check-scripts ## Run ruff, shellcheck, erlc, mypy and the import checks, and check the documentation
@@ -120,11 +128,6 @@ docs: $(VENV)/.installed ## Check the documentation against the code, and build 
 
 .PHONY: reference
 reference: $(VENV)/.installed ## Update the generated sections of the documentation
-	$(BIN)/python -m tests.documentation.generate
-
-.PHONY: test-record
-test-record: $(VENV)/.installed ## Add the JUnit files of test-all and soak to the test record (RESULTS)
-	$(BIN)/python -m tests.record.summary $(wildcard $(RESULTS)/*.xml)
 	$(BIN)/python -m tests.documentation.generate
 
 .PHONY: chaos
@@ -170,7 +173,7 @@ lab-packages: lab-engine
 
 .PHONY: packages
 packages: ## Install the missing Debian packages for `make test`, with sudo unless you are root
-	@lab/setup.sh packages haproxy memcached shellcheck erlang-base
+	@lab/setup.sh packages $(TEST_PACKAGES)
 
 .PHONY: constraints
 constraints: $(VENV)/.installed ## Pin the installed versions of the development environment in constraints.txt

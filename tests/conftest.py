@@ -10,8 +10,7 @@ from collections.abc import Generator
 import pytest
 from hypothesis import HealthCheck, settings
 
-from tests.record.junit import Recorder
-from tests.support.lab.parts import PARTS
+from tests.gate.stages import MARKERS
 
 # Use reproducible examples and no deadlines, because the test machine may be busy.
 settings.register_profile(
@@ -28,11 +27,7 @@ os.environ["PATH"] += ":/usr/sbin"
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--part", action="append", choices=list(PARTS), help="run this part of tests/lab/parts.yaml")
-
-
-def pytest_configure(config: pytest.Config) -> None:
-    Recorder.register(config)
+    parser.addoption("--stage", action="append", choices=MARKERS, help="run the lab tests that have this stage marker")
 
 
 @pytest.hookimpl(wrapper=True)

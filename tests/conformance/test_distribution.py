@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import sys
 import zipfile
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -15,11 +16,20 @@ from quorate import __version__
 from quorate.admin.installer import deb
 from quorate.admin.installer.tree import read_tree
 from quorate.agents.registry import AGENTS
+from quorate.cib.generate.xml import render_cib
+from quorate.cib.topology.build import build
+from quorate.cib.topology.reader import read_topology
 
 ROOT = Path(__file__).parents[2]
-IMAGE_TAG = """
+# An image's tag is a digest of its files.
+LAB_INPUTS = """
+import quorate.cli.chaos, quorate.lab.docker.bringup
+from quorate.admin.installer import deb, tree
+from quorate.lab import layout, paths
 from quorate.lab.images import apt, layers
 print(layers.plan(12, apt.Sources("bookworm", "http://a.example", "http://b.example"))[-1].tag)
+print(tree.digest(deb.sources()))
+print(layout.topology_text(paths.DEFAULT_TOPOLOGY, profile="full"))
 """
 
 
@@ -73,18 +83,35 @@ def test_a_checkout_without_symbolic_links_builds_no_wheel(clone: Path, tmp_path
         run(sys.executable, "-m", "build", "--wheel", "--outdir", tmp_path, clone)
 
 
-@pytest.mark.slow
-def test_a_wheel_built_from_the_sdist_works_without_the_checkout(clone: Path, tmp_path: Path) -> None:
-    venv = tmp_path / "venv"
-    run(sys.executable, "-m", "build", "--outdir", tmp_path, clone)
+def wheel_of_the_sdist(clone: Path) -> str:
+    run(sys.executable, "-m", "build", "--outdir", clone.parent, clone)
+    (wheel,) = clone.parent.glob("*.whl")
     shutil.rmtree(clone)
+    return str(wheel)
+
+
+def git_url(clone: Path) -> str:
+    """Only what Git does not ignore is installed."""
+    run("git", "init", cwd=clone)
+    run("git", "add", "--all", cwd=clone)
+    run("git", "-c", "user.name=test", "-c", "user.email=test@example.org", "commit", "--message=all", cwd=clone)
+    return f"git+{clone.as_uri()}"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("source", [wheel_of_the_sdist, git_url])
+def test_an_installation_works_without_the_checkout(source: Callable[[Path], str], clone: Path, tmp_path: Path) -> None:
+    venv = tmp_path / "venv"
     run(sys.executable, "-m", "venv", venv)
-    run(venv / "bin/pip", "install", "--no-compile", "--constraint", ROOT / "constraints.txt", *tmp_path.glob("*.whl"))
+    run(venv / "bin/pip", "install", "--no-compile", "--constraint", ROOT / "constraints.txt", source(clone))
+    shutil.rmtree(clone, ignore_errors=True)
 
     (installed,) = venv.glob("lib/*/site-packages/quorate")
     for package in ("admin", "agents", "cib", "cli", "lab", "lib"):
         assert read_tree(installed / package) == read_tree(ROOT / package)
-    assert run(venv / "bin/python", "-c", IMAGE_TAG) == run(sys.executable, "-c", IMAGE_TAG, cwd=ROOT / ".src")
+    assert run(venv / "bin/python", "-c", LAB_INPUTS) == run(sys.executable, "-c", LAB_INPUTS, cwd=ROOT / ".src")
 
     quorate = venv / "bin/quorate"
+    cib = run(quorate, "cib", "generate", installed / "lab/topology.yaml")
+    assert cib == render_cib(build(read_topology(ROOT / "lab/topology.yaml")))
     assert Path(run(quorate, "agent", "package", "-o", tmp_path).strip()).is_file()

@@ -13,6 +13,7 @@ from tests.documentation import commands
 from tests.documentation.configuration import resource_mistakes, yaml_mistakes
 from tests.documentation.generate import GENERATORS, regenerated
 from tests.documentation.pages import GENERATED, INLINE, ROOT, anchors, pages, snippets
+from tests.gate.stages import STAGES
 
 PACKAGES = ("admin", "agents", "cib", "cli", "lab", "lib")
 FOREIGN_OPTIONS = ("--allow-downgrades", "--set-gtid-purged", "--status", "--unfence", "--wsrep_sst_auth")
@@ -51,7 +52,7 @@ def _span_mistakes(span: str) -> Iterator[str]:
         prefix = span.partition("-")[0]
         if prefix == "quorate":
             yield f"nothing in the code is called {span}"
-        elif prefix in _scenario_prefixes() and not any(span in names for names in commands.parts().values()):
+        elif prefix in _scenario_prefixes() and span not in STAGES:
             yield from commands.scenario_mistakes([span])
     elif (short := re.match(r"(\w+)(?= --)|\w+ [\w-]+", span)) and f"quorate {short[0]}" in known:
         yield from commands.mistakes(f"quorate {span}")

@@ -21,7 +21,7 @@ from quorate.lab.chaos import composed, scenarios, schedule
 from quorate.lib.errors import Problem
 from tests.bench.command import bench
 from tests.documentation.pages import ROOT
-from tests.record.summary import parts
+from tests.gate.stages import NIGHTLY, STAGES
 
 PLACEHOLDER = re.compile(r"[A-Z]{2}|^[A-Z]$|[$<*{…]|\.\.\.")
 _WORD = re.compile(r"""\#.*|\d?[<>]+&?\s*[^\s;|)]*|[|&;()]|(?:"[^"]*"|'[^']*'|[^\s|&;()<>])+""")
@@ -139,9 +139,8 @@ def _command_mistakes(name: str, words: list[str], known: dict[str, Syntax]) -> 
 
 
 def _make_mistakes(words: list[str]) -> Iterator[str]:
-    makefile = (ROOT / "Makefile").read_text() + (ROOT / "tests/parts.mk").read_text()
+    makefile = (ROOT / "Makefile").read_text()
     targets = re.findall(r"^([a-z][\w-]*):", makefile, re.MULTILINE)
-    targets += [f"part-{part}" for names in parts().values() for part in names]
     yield from _unknown([word for word in words if re.fullmatch(r"[a-z][^=]*", word)], targets, "make has no target")
     for variable, value in (word.split("=", 1) for word in words if re.match(r"\w+=", word)):
         if f"$({variable})" not in makefile and not variable.startswith("QUORATE_"):
@@ -150,9 +149,10 @@ def _make_mistakes(words: list[str]) -> Iterator[str]:
             yield from mistakes(f"quorate chaos run {value}")
         elif variable in ("DB", "PROFILE", "RELEASE"):
             yield from mistakes(f"quorate lab up --{variable.lower()} {value}")
-        elif variable == "PARTS":
-            for target in parts().keys() & words:
-                yield from _unknown(value.split(), parts()[target], f"make {target} has no part")
+        elif variable == "JOB":
+            yield from _unknown(value.split(), NIGHTLY, "there is no nightly job")
+        elif variable == "STAGE":
+            yield from _unknown(value.split(), STAGES, "there is no stage")
         elif variable == "ARGS" and "bench" in words:
             yield from _command_mistakes("bench", value.split(), dict(_click_syntaxes("bench", bench)))
 

@@ -14,7 +14,6 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 import click
 
-import quorate
 from quorate.admin.commands import COMMANDS, load_command
 from quorate.admin.workstation.ndb_schema import rules as ndb_rules
 from quorate.admin.workstation.ndb_schema.behaviour import DIFFERENCES
@@ -29,7 +28,6 @@ from quorate.cli.main import quorate_command
 from quorate.lab.chaos.known_failures import KNOWN_FAILURES
 from quorate.lib.ocf.declare import RUN_DIR, NodeAttribute, Parameter, ServiceFile, State, StateFile
 from tests.documentation.pages import GENERATED, ROOT, pages
-from tests.record import summary
 
 HELP_WIDTH = 110
 # The headings of the state reference, by the package that declares the state.
@@ -211,13 +209,6 @@ def _known_failures() -> Iterator[str]:
     yield _table(("Scenario", "What the clients see"), ((f"`{name}`", text) for name, text in KNOWN_FAILURES.items()))
 
 
-def _tests() -> Iterator[str]:
-    runs = summary.load()
-    parts = summary.parts()
-    yield from summary.conclusions(runs, parts, quorate.__version__)
-    yield _table(summary.COLUMNS, summary.rows(runs, parts))
-
-
 GENERATORS = {
     "agent-index": _agent_index,
     "agents": _agents,
@@ -226,7 +217,6 @@ GENERATORS = {
     "lint-rules": _lint_rules,
     "ndb-rules": _ndb_rules,
     "state": _state,
-    "tests": _tests,
     "topology-keys": _topology_keys,
 }
 

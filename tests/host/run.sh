@@ -1,5 +1,5 @@
 #!/bin/bash
-# Run the lab on stock Debian 13, which has cgroup v2 and AppArmor, in QEMU. `make soak PARTS=host` calls this as root.
+# Run the lab on stock Debian 13, which has cgroup v2 and AppArmor, in QEMU. `make stage STAGE=host` calls this as root.
 #
 # Software emulation is up to forty times slower, so the downloads and the lab's images are prepared outside the guest.
 # The guest has no network, apart from an ssh port on this machine's loopback address.

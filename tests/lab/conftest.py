@@ -15,7 +15,8 @@ from quorate.lab.cluster import health
 from quorate.lab.docker import bringup, engine
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.images import layers
-from tests.support.lab import ndb_machine, parts, sentinels
+from tests.gate.markers import stage_of
+from tests.support.lab import ndb_machine, sentinels
 from tests.support.lab.agent_actions import maintenance_mode
 from tests.support.lab.environment import NAME, SUBNET
 from tests.support.lab.release import RELEASE, TOPOLOGY
@@ -26,13 +27,12 @@ BUILD_TIME = 2700
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Apply ``--part``, mark every test in this directory as ``lab``, and run those that use ``heartbeat_lab`` last.
+    """Apply ``--stage``, mark every test in this directory as ``lab``, and run those that use ``heartbeat_lab`` last.
 
     That lab runs until pytest exits, and would compete for the CPUs with the lab of a later test.
     """
-    if names := config.getoption("--part"):
-        entries = {entry for name in names for entry in parts.PARTS[name]}
-        selected = [item for item in items if parts.entry_of(item.nodeid) in entries]
+    if names := config.getoption("--stage"):
+        selected = [item for item in items if stage_of(item) in names]
         config.hook.pytest_deselected(items=[item for item in items if item not in selected])
         items[:] = selected
     items.sort(key=lambda item: "heartbeat_lab" in getattr(item, "fixturenames", ()))

@@ -23,7 +23,7 @@ from tests.support.lab.release import REPLICATED_TYPE
 from tests.support.lab.tables import assert_one_primary_component, database, kill, prepare_database, rows, write
 
 # The sentinel would start recovery before a simulated outage has reached every node.
-pytestmark = pytest.mark.usefixtures("polling")
+pytestmark = [pytest.mark.stage("incidents"), pytest.mark.usefixtures("polling")]
 
 SURVIVORS = ("n1", "n2")
 ABSENT = "n3"
@@ -262,6 +262,7 @@ def test_member_with_obsolete_or_missing_data_joins_as_new(poweroff_lab: Lab, ca
     assert [message_count(lab, ABSENT, queue) for queue in ("quorum-queue", "replicated")] == [MESSAGES] * 2
 
 
+@pytest.mark.stage("data")
 @pytest.mark.timeout(1500)
 @pytest.mark.parametrize("returns", [True, False])
 def test_stale_broker_does_not_overwrite_newer_tables(poweroff_lab: Lab, returns: bool) -> None:

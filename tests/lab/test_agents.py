@@ -28,7 +28,7 @@ from tests.support.lab.agent_actions import (
 from tests.support.lab.queues import fill, mirrors
 from tests.support.lab.release import needs_mirrors
 
-pytestmark = pytest.mark.usefixtures("polling")
+pytestmark = [pytest.mark.stage("agents"), pytest.mark.usefixtures("polling")]
 
 NAMES = tuple(BY_NAME)
 # The agents of NDB and of the profiles are tested in their own labs.
@@ -59,6 +59,7 @@ def test_ocf_1_0_metadata_matches_the_dtd(shared_lab: Lab, name: str) -> None:
     assert result.err == ""
 
 
+@pytest.mark.stage("core")
 @pytest.mark.parametrize("name", INSTALLED)
 def test_ocf_tester_passes(maintenance: Lab, name: str) -> None:
     assert_ocf_tester_passes(maintenance, name)

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import pytest
+
 from quorate.admin.workstation.progress import Progress
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from tests.bench.amqp_scale import brokers, run
 from tests.bench.amqp_scale.settings import Settings
+
+pytestmark = pytest.mark.stage("harness")
 
 SMALL = Settings(hypervisors=30, real=10, kill="n2", power_off="n3", interval=3.0, before=3.0, recovery_timeout=180.0)
 

@@ -12,6 +12,8 @@ from tests.support.lab.openstack import CA, CERTIFICATE_NAME, Resource, status
 from tests.support.lab.pacemaker_shell import start_pacemaker
 from tests.support.lab.sandbox import Sandbox
 
+pytestmark = pytest.mark.stage("agents")
+
 IDENTITY = "http://localhost:5000/v3"
 LOGIN = "http://localhost/horizon/auth/login/"
 BREAK_HORIZON = "echo 'raise RuntimeError' > /usr/share/openstack-dashboard/wsgi.py"

@@ -8,6 +8,8 @@ from quorate.lib.rc import ERR_GENERIC, NOT_RUNNING
 from tests.support.lab.openstack import Resource, status
 from tests.support.lab.sandbox import Sandbox
 
+pytestmark = pytest.mark.stage("agents")
+
 MANAGED = "http://localhost:5000/v3"
 UNMANAGED = "http://localhost:9311/"
 SITES = """

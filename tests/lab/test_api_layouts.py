@@ -9,6 +9,8 @@ from tests.support.lab import openstack
 from tests.support.lab.openstack import CA, CERTIFICATE_NAME, Resource, status
 from tests.support.lab.sandbox import Sandbox
 
+pytestmark = pytest.mark.stage("agents")
+
 
 @pytest.fixture(params=["systemd_sandbox", "sandbox"], ids=["systemd", "direct"])
 def node(request: pytest.FixtureRequest) -> Sandbox:

@@ -14,6 +14,8 @@ from quorate.lab.docker.lab import Lab
 from quorate.lab.logs import run_logs
 from quorate.lab.logs.events import cluster_events
 
+pytestmark = pytest.mark.stage("harness")
+
 NODE = "n3"
 CHAIN = "QUORATE-CHAOS"
 STRAY = "/tmp/uwsgi_python3"

@@ -39,7 +39,7 @@ from tests.support.lab.backups import (
 from tests.support.lab.environment import NAME
 from tests.support.lab.tables import DATABASE, database, prepare_database
 
-pytestmark = pytest.mark.timeout(2400)
+pytestmark = [pytest.mark.stage("backup"), pytest.mark.timeout(2400)]
 
 TABLE = f"{DATABASE}.rows_written"
 AFTER_BACKUP = "written-after-the-backup"

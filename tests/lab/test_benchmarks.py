@@ -12,6 +12,8 @@ import pytest
 from quorate.lab import paths
 from quorate.lab.docker.lab import Lab
 
+pytestmark = pytest.mark.stage("harness")
+
 SHORT = {
     "agent-cpu": (),
     "false-positives": ("--scale", "0.005"),

@@ -14,6 +14,8 @@ from quorate.lab.docker.lab import Lab
 from tests.support.lab.queues import channel
 from tests.support.lab.release import needs_mirrors
 
+pytestmark = pytest.mark.stage("incidents")
+
 DELETED = "deleted_fanout_1"
 KEPT = "kept_fanout_1"
 CLASSIC = {"x-queue-type": "classic", "x-expires": 60_000}

@@ -6,12 +6,16 @@ import os
 import time
 from collections import Counter
 
+import pytest
+
 from quorate.admin.node.status.command import collect as collect_status
 from quorate.admin.node.status.model import Verdict
 from quorate.admin.workstation.progress import Progress
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.docker.lab import Lab
 from tests.bench.false_positives import Phase, Settings, measure, saturate_cpus
+
+pytestmark = pytest.mark.stage("incidents")
 
 
 def test_nothing_is_restarted_and_the_status_has_a_verdict(lab: Lab) -> None:

@@ -34,6 +34,8 @@ from quorate.lab.faults.process import Signal, SignalName
 from quorate.lab.layout import GATEWAY
 from quorate.lab.report.model import read_report
 
+pytestmark = pytest.mark.stage("harness")
+
 
 def verdicts(directory: Path) -> dict[str, str]:
     report = json.loads((directory / "report.json").read_text())
@@ -59,11 +61,8 @@ def test_a_representative_set_of_scenarios(lab: Lab, tmp_path: Path) -> None:
     page = (directory / "index.html").read_text()
     assert all(name in page for name in scenarios.SUBSET)
     assert not [secret for secret in lab.secrets.values() if secret in page]
-    failed = [entry for entry in read_report(directory).entries if not entry.expected]
-    assert [entry.name for entry in failed if not entry.known_failure] == [], result.output
-    assert result.return_value == (1 if failed else 0), result.output
-    if failed:
-        pytest.xfail("; ".join(f"{entry.name}: {entry.known_failure}" for entry in failed))
+    assert [entry.name for entry in read_report(directory).entries if not entry.expected] == [], result.output
+    assert result.return_value == 0, result.output
 
 
 # --- harness failures

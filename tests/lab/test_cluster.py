@@ -30,6 +30,8 @@ from quorate.lib.cluster.remote import TimedOut
 from quorate.lib.errors import Failed, Problem, Unavailable
 from tests.support.lab.release import RELEASE, TOPOLOGY
 
+pytestmark = pytest.mark.stage("harness")
+
 NAMES = ("n1", "n2", "n3")
 
 
@@ -193,6 +195,7 @@ def test_fencing_reboots_the_node(lab: Lab) -> None:
     assert remaining == "/root/persistent\n"
 
 
+@pytest.mark.stage("core")
 def test_a_frozen_node_is_fenced(lab: Lab) -> None:
     victim = lab.container("n2")
     before = victim.attrs["State"]["StartedAt"]

@@ -19,6 +19,8 @@ from quorate.lab.faults.operations import Maintenance
 from tests.support.lab.environment import NAME
 from tests.support.lab.recovery import wait_until
 
+pytestmark = pytest.mark.stage("address")
+
 NODE = "n3"
 REQUESTER = """
 import random, sys, time

@@ -22,7 +22,7 @@ from tests.support.lab.agent_actions import NODE, assert_ocf_tester_passes, main
 from tests.support.lab.current_openstack import RELEASE, TOPOLOGY, open_session
 from tests.support.lab.environment import NAME, SUBNET
 
-pytestmark = pytest.mark.timeout(1200)
+pytestmark = [pytest.mark.stage("current-openstack"), pytest.mark.timeout(1200)]
 
 # The port of each API, and a request that needs a token and the database.
 APIS = {

@@ -7,9 +7,11 @@ from collections.abc import Iterator
 import pytest
 
 from quorate.lab.docker.lab import Lab
-from quorate.lab.faults.incidents import DAMAGED_FILES, Incident
+from quorate.lab.faults.incidents import DAMAGED_FILES, ScriptedIncident
 from tests.support.lab import queues
 from tests.support.lab.damage import assert_rejoins, remove_copies
+
+pytestmark = pytest.mark.stage("matrices")
 
 
 @pytest.fixture(autouse=True)
@@ -23,7 +25,7 @@ def faults(name: str) -> list[object]:
 
 
 @pytest.mark.parametrize("fault", faults("galera"))
-def test_galera(lab: Lab, fault: Incident) -> None:
+def test_galera(lab: Lab, fault: ScriptedIncident) -> None:
     def checksum(node: str) -> str:
         return lab.exec(node, ["mariadb", "-Ne", "SET wsrep_sync_wait=15; CHECKSUM TABLE keystone.user"]).out
 
@@ -33,7 +35,7 @@ def test_galera(lab: Lab, fault: Incident) -> None:
 
 
 @pytest.mark.parametrize("fault", faults("rabbitmq"))
-def test_rabbitmq(lab: Lab, fault: Incident) -> None:
+def test_rabbitmq(lab: Lab, fault: ScriptedIncident) -> None:
     kinds = {"damaged-quorum": "quorum", "damaged-replicated": queues.REPLICATED_TYPE}
     try:
         for name, kind in kinds.items():

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import pytest
+
 from quorate.lab.docker import engine
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_PERM, SUCCESS
 from tests.support.lab.sandbox import AGENT_LOG, Sandbox, open_sandbox
+
+pytestmark = pytest.mark.stage("agents")
 
 FILE = "/root/monitor.cnf"
 # Quoted in the same way in SQL and in an option file.
@@ -73,6 +77,7 @@ def test_mariadb(systemd_sandbox: Sandbox) -> None:
     database.expect("start", ERR_ARGS, "set parameter credentials_file", credentials_file="")
 
 
+@pytest.mark.stage("ndb")
 def test_mysql(ndb_image: str) -> None:
     client = engine.connect()
     with open_sandbox(client, ndb_image, systemd=True) as sandbox:

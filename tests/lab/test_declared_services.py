@@ -34,7 +34,7 @@ from tests.support.lab.outcomes import assert_valid
 from tests.support.lab.release import RELEASE, TOPOLOGY
 from tests.support.waiting import until
 
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = [pytest.mark.stage("declared"), pytest.mark.timeout(1800)]
 
 TIMEOUT = 20.0
 

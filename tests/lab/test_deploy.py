@@ -26,7 +26,7 @@ from tests.support.lab.recovery import wait_for_exit_reason, wait_until
 from tests.support.lab.release import RELEASE
 from tests.support.machines import FENCING, NETWORK, Machines, node_list, stock_machines
 
-pytestmark = pytest.mark.timeout(3600)
+pytestmark = [pytest.mark.stage("deploy"), pytest.mark.timeout(3600)]
 
 FIVE = ("n1", "n2", "n3", "n4", "n5")
 # Not the first three, so that a position in the list changes.

@@ -15,6 +15,8 @@ from tests.support.lab.bind import NAME, ZONE, Bind, install
 from tests.support.lab.pair import replace_pacemaker
 from tests.support.lab.sandbox import AGENT_LOG, Outcome, Sandbox
 
+pytestmark = pytest.mark.stage("agents")
+
 NODES = ("n1", "n2", "n3")
 ADDRESSES = {node: (f"127.0.1.{node[1]}", f"2001:db8::{node[1]}") for node in NODES}
 KEY = "/etc/quorate/dns-alias.key"

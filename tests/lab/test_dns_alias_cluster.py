@@ -22,6 +22,8 @@ from quorate.lab.docker import engine
 from tests.support.lab.bind import NAME, ZONE, Bind, install
 from tests.support.lab.sandbox import Sandbox, open_sandbox
 
+pytestmark = pytest.mark.stage("agents")
+
 NODES = ("n1", "n2", "n3")
 TOPOLOGY = """
 cluster: {{options: {{dc-deadtime: 5s, load-threshold: 900%}}}}

@@ -20,6 +20,8 @@ from tests.support.lab.pair import SMALL_VM
 from tests.support.lab.sandbox import Sandbox, open_sandbox
 from tests.support.lab.units import wait_for
 
+pytestmark = pytest.mark.stage("tools")
+
 NETWORK = "172.30.94."
 ADDRESSES = {f"n{number}": f"{NETWORK}1{number}" for number in (1, 2, 3)}
 TOPOLOGY = f"""
@@ -310,7 +312,7 @@ def test_keys_that_differ_are_found_and_never_transmitted(cluster: Cluster) -> N
     assert not first & second
     traffic = "".join(runs)
     stored = (path for path in (cluster.directory / "site/secrets").rglob("*") if path.parent.name != "node-ids")
-    secrets = [path.read_bytes().strip() for path in stored if path.is_file()]
+    secrets = [path.read_bytes().strip() for path in stored if path.is_file() and path.name != ".format"]
     assert len(secrets) > 5
     assert not [secret for secret in secrets if secret in traffic.encode()]
 

@@ -44,7 +44,7 @@ from tests.support.lab.openstack import KEYSTONE_SITE
 from tests.support.lab.release import RELEASE
 from tests.support.lab.ssh import OPERATOR, WITHOUT_DOCKER, ssh_workstation
 
-pytestmark = pytest.mark.timeout(3600)
+pytestmark = [pytest.mark.stage("drill"), pytest.mark.timeout(3600)]
 
 # The agent's readiness check has a new queue after each restart. An RPC client that dies with its node cannot delete
 # its reply queue, which then has no consumer and expires.
@@ -334,6 +334,7 @@ class TestFloatingAddress:
             workstation.lab.exec("n1", [*managed, "--delete-parameter", "is-managed"])
 
 
+@pytest.mark.stage("heartbeat")
 def test_a_cluster_with_the_heartbeat_agents_is_measured(heartbeat_lab: Lab, tmp_path: Path) -> None:
     """The login uses sudo. The lab's ``clouds.yaml`` names the address of one node, which the run must find."""
     lab = heartbeat_lab

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import pytest
+
 from quorate.lib.rc import ERR_GENERIC, NOT_RUNNING, SUCCESS
 from tests.support.lab.sandbox import Sandbox
+
+pytestmark = pytest.mark.stage("agents")
 
 
 def wait_for(sandbox: Sandbox, condition: str) -> None:

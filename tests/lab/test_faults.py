@@ -22,7 +22,7 @@ from quorate.lab.faults.power import PowerAction, PowerFault
 from quorate.lab.faults.process import Processes, Signal, SignalName
 from quorate.lab.faults.selection import RandomNodes
 
-pytestmark = pytest.mark.usefixtures("polling")
+pytestmark = [pytest.mark.stage("harness"), pytest.mark.usefixtures("polling")]
 
 DISTRIBUTION = Port("tcp", 25672)
 CONNECT_SCRIPT = """

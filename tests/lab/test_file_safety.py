@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.support.lab.sandbox import Sandbox
+
+pytestmark = pytest.mark.stage("agents")
 
 
 def test_mariadb_starts_and_recovers_unprivileged_on_a_symlinked_datadir(sandbox: Sandbox) -> None:

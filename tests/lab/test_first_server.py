@@ -29,7 +29,7 @@ from tests.support.browser import check_horizon
 from tests.support.data_centre import CONTROLLERS, HYPERVISOR, NAME_SERVER, DataCentre, data_centre, guide_commands
 from tests.support.machines import FENCING, NETWORK
 
-pytestmark = pytest.mark.timeout(5400)
+pytestmark = [pytest.mark.stage("first-server"), pytest.mark.timeout(5400)]
 
 GUIDE = "first-server.md"
 LOGIN = "export OS_CLIENT_CONFIG_FILE=$PWD/site/clouds.yaml OS_CLOUD=admin\n"

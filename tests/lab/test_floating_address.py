@@ -22,6 +22,8 @@ from quorate.lab.faults.partitions import all_pairs
 from quorate.lab.healing import healed_by
 from tests.support.lab.environment import NAME
 
+pytestmark = pytest.mark.stage("address")
+
 
 def cut_off(lab: Lab, node: str) -> AbstractContextManager[object]:
     return dropping(lab, Drops(frozenset(pair for pair in all_pairs(lab.nodes) if node in pair)))

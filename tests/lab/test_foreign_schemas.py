@@ -27,6 +27,8 @@ from quorate.lab.docker import archive, engine
 from tests.support.lab.sandbox import Outcome, Sandbox, open_sandbox
 from tests.support.schemas import SQL_FILES, conversion, findings, schema, server, table_signature
 
+pytestmark = pytest.mark.stage("tools")
+
 PACKAGES = {
     "mediawiki": "./usr/share/mediawiki/maintenance/tables-generated.sql",
     "roundcube-core": "./usr/share/roundcube/SQL/mysql.initial.sql",
@@ -62,7 +64,7 @@ class Server:
         self.sandbox.sh(f"mariadb -e 'CREATE DATABASE {self.database} CHARACTER SET utf8mb4'")
 
     def run(self, sql: str, options: str = "") -> Outcome:
-        root = archive.Accounts({"root": 0}, {"root": 0})
+        root = archive.ImageAccounts({"root": 0}, {"root": 0})
         archive.put_files(self.sandbox.container, [File("/root/input.sql", sql.encode())], root)
         client = f"mariadb --default-character-set=utf8mb4 -NB {options} {self.database} </root/input.sql"
         return self.sandbox.run("sh", "-c", client)
@@ -147,6 +149,7 @@ def test_findings_are_the_recorded_ones(name: str) -> None:
     assert Counter(finding.rule.id for finding in findings(shipped(name))) == FINDINGS[name]
 
 
+@pytest.mark.stage("ndb")
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("dumped", [False, True], ids=["shipped", "dumped"])
 @pytest.mark.parametrize("name", SCHEMAS)
@@ -166,6 +169,7 @@ def test_what_convert_accepts_loads_into_ndb(mariadb: Server, ndb: Server, name:
         ndb.run(f"DROP DATABASE {ndb.database}")
 
 
+@pytest.mark.stage("ndb")
 def test_alter_script_changes_nothing_unless_the_live_rows_fit(ndb: Server) -> None:
     sql = (SQL_FILES / "narrowing.sql").read_text() + "CREATE INDEX wide ON child (id, a(9));"
     ndb.use_new_database("narrowing")

@@ -19,6 +19,8 @@ from tests.support.lab.tables import (
     write,
 )
 
+pytestmark = pytest.mark.stage("incidents")
+
 ROWS = 50
 BACKUP = "/var/tmp/quorate-backup"
 

@@ -18,6 +18,8 @@ from tests.support.lab.recovery import wait_until
 from tests.support.lab.sandbox import Sandbox, open_sandbox
 from tests.support.lab.tables import DATABASE, assert_one_primary_component, database, prepare_database, rows, write
 
+pytestmark = pytest.mark.stage("incidents")
+
 LOG = "/var/log/mysql/error.log"
 FAILING_STATEMENTS = (
     "CREATE TABLE rows_written (i INT PRIMARY KEY)",
@@ -70,6 +72,7 @@ def stopped_on(lab: Lab, node: str) -> Iterator[None]:
     health.wait_serving(lab, 240)
 
 
+@pytest.mark.stage("data")
 @pytest.mark.usefixtures("password")
 def test_a_member_that_fails_a_ddl_statement_ends_with_the_same_table(lab: Lab) -> None:
     """Regression: a member without free inodes stayed Synced without the new column, and dropped its values."""

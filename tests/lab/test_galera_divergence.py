@@ -15,6 +15,8 @@ from tests.support.lab.damage import COPIES, advised_rebuild, restore_galera
 from tests.support.lab.recovery import wait_for_exit_reason, wait_until
 from tests.support.lab.tables import DATABASE, assert_one_primary_component, prepare_database, rows, stopped, write
 
+pytestmark = pytest.mark.stage("data")
+
 BOOTSTRAP = """
 sed -i 's/safe_to_bootstrap: 0/safe_to_bootstrap: 1/' /var/lib/mysql/grastate.dat
 galera_new_cluster

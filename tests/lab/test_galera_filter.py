@@ -5,18 +5,22 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 import pytest
 
 from quorate.admin.node.status.command import collect as collect_status
-from quorate.agents.common.packet_filter.record import TABLE
+from quorate.agents.common.filter_record import TABLE
 from quorate.lab.docker.lab import Lab
-from quorate.lib.rc import SUCCESS
+from quorate.lab.docker.systemd import wait_booted
+from quorate.lib.rc import NOT_RUNNING, SUCCESS
 from tests.support.lab.pair import replace_pacemaker
 from tests.support.lab.recovery import wait_until
 from tests.support.lab.sandbox import Sandbox, open_sandbox
+
+pytestmark = pytest.mark.stage("incidents")
 
 PORTS = {"galera": (4567,), "rabbitmq": (4369, 25672), "ndb-mgmd": (1186, 2202)}
 CACHE_PORT = 11211
@@ -52,8 +56,11 @@ def open_ports(machine: Sandbox, address: str, ports: list[int]) -> list[int]:
     ]
 
 
-def is_loaded(node: Sandbox) -> bool:
-    return "flags owner" in node.run("nft", "list", "table", "inet", TABLE).output
+def handle(node: Sandbox) -> int:
+    """Return the kernel's number of the filter's table. A table that is loaded again gets a new one."""
+    (table,) = (entry["table"] for entry in json.loads(node.sh("nft -j list tables"))["nftables"] if "table" in entry)
+    assert table["name"] == TABLE
+    return int(table["handle"])
 
 
 @contextmanager
@@ -113,9 +120,23 @@ def test_systemd_keeps_the_filter(systemd_sandbox: Sandbox) -> None:
     replace_pacemaker(node, ("n1",))
     assert node.agent("galera", "reload-agent", packet_filter="true").rc == SUCCESS
     node.sh("systemctl restart nftables; systemctl stop nftables")
-    assert node.sh("nft list tables") == f"table inet {TABLE}"
+    loaded = handle(node)
     holder = node.sh("systemctl show -P MainPID quorate-filter")
     node.sh(f"kill -KILL {holder}; while [ -e /proc/{holder} ]; do sleep 0.1; done")
-    wait_until("systemd has restarted the filter", lambda: is_loaded(node))
+    wait_until("systemd has restarted the filter", lambda: not node.run("systemctl", "is-active", "quorate-filter").rc)
+    node.sh("systemctl restart quorate-filter")
+    node.sh("(echo flush ruleset; nft list ruleset) > /etc/nftables.conf; systemctl start nftables")
+    assert handle(node) == loaded
+
+    rules = node.sh("nft list ruleset")
+    node.container.restart(timeout=0)
+    assert node.container.client
+    wait_booted(node.container.client, node.container)
+    assert node.sh("nft list ruleset") == rules
+    # The first resource that changes the rules after a boot keeps those of the others.
+    assert node.agent("sentinel", "monitor", packet_filter="true", CRM_meta_interval=0).rc == NOT_RUNNING
+    assert {"4567", str(SENTINEL_PORT)} <= set(node.sh("nft list ruleset").split())
+    node.agent("sentinel", "reload-agent", packet_filter="false")
+
     assert node.agent("galera", "reload-agent", packet_filter="false").rc == SUCCESS
-    assert node.sh("nft list tables") == ""
+    assert node.sh("nft list tables; ls /var/lib/quorate/packet-filter") == ""

@@ -13,6 +13,8 @@ from quorate.lab.docker.lab import Lab
 from tests.support.lab.recovery import wait_until
 from tests.support.lab.tables import DATABASE, kill, prepare_database, rows, write
 
+pytestmark = pytest.mark.stage("matrices")
+
 OPTION_FILE = "/etc/mysql/mariadb.conf.d/99-mistake.cnf"
 LOG = "/var/log/mysql/error.log"
 MISTAKES = {

@@ -22,7 +22,7 @@ from tests.support.lab.tables import (
 )
 
 # The sentinel would restart suspended servers while their state files are being damaged.
-pytestmark = pytest.mark.usefixtures("polling")
+pytestmark = [pytest.mark.stage("incidents"), pytest.mark.usefixtures("polling")]
 
 GRASTATE = "/var/lib/mysql/grastate.dat"
 GVWSTATE = "/var/lib/mysql/gvwstate.dat"
@@ -78,6 +78,7 @@ def same_cluster_afterwards(lab: Lab) -> Iterator[None]:
     assert lab.exec("n1", query).out == before
 
 
+@pytest.mark.stage("data")
 def test_the_newest_node_bootstraps_without_its_grastate_file(lab: Lab, password: str) -> None:
     with same_cluster_afterwards(lab):
         ban(lab, "n2", "n3")
@@ -88,6 +89,7 @@ def test_the_newest_node_bootstraps_without_its_grastate_file(lab: Lab, password
     assert [rows(lab, node, password) for node in lab.nodes] == [50] * 3
 
 
+@pytest.mark.stage("data")
 def test_the_cluster_recovers_with_all_state_files_truncated(lab: Lab, password: str) -> None:
     write(lab, "n2", password, 50)
     with same_cluster_afterwards(lab):
@@ -156,6 +158,7 @@ def test_a_joiner_recovers_from_a_fault_in_the_upgrade_after_its_sst(lab: Lab, p
     assert checked.out + checked.err == ""
 
 
+@pytest.mark.stage("data")
 def test_a_standalone_server_becomes_the_first_node_of_a_cluster(lab: Lab, password: str) -> None:
     write(lab, "n2", password, 50)
     ignored = " ".join(f"--ignore-table=mysql.wsrep_{name}" for name in ("cluster", "cluster_members", "streaming_log"))
@@ -169,6 +172,7 @@ def test_a_standalone_server_becomes_the_first_node_of_a_cluster(lab: Lab, passw
     assert [rows(lab, node, password) for node in lab.nodes] == [50] * 3
 
 
+@pytest.mark.stage("data")
 def test_a_forced_bootstrap_needs_confirmation_and_keeps_the_diverged_node_out(lab: Lab, password: str) -> None:
     with same_cluster_afterwards(lab):
         ban(lab, "n1", "n2")

@@ -23,7 +23,7 @@ from quorate.lab.docker import archive, engine
 from tests.support.lab.pair import listen_addresses
 from tests.support.lab.sandbox import Outcome, Sandbox, open_sandbox
 
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = [pytest.mark.stage("agents"), pytest.mark.timeout(1800)]
 
 NETWORK = "172.30.93."
 ADDRESSES = {f"n{number}": f"{NETWORK}1{number}" for number in (1, 2, 3)}
@@ -60,7 +60,7 @@ class Cluster:
         return self.nodes[name].run("sh", "-c", f"sh -s -- {option} < /root/install.sh")
 
     def put(self, name: str, path: str, content: bytes) -> None:
-        root = archive.Accounts({"root": 0}, {"root": 0})
+        root = archive.ImageAccounts({"root": 0}, {"root": 0})
         archive.put_files(self.nodes[name].container, [File(path, content)], root)
 
     def sql(self, name: str, statement: str) -> str:

@@ -23,6 +23,8 @@ from quorate.lab.images import apt
 from tests.support.lab.environment import NAME
 from tests.support.lab.shortages import announced
 
+pytestmark = pytest.mark.stage("tools")
+
 NODE = "n1"
 QUEUE = "notifications.test"
 APT = "NEEDRESTART_SUSPEND=1 DEBIAN_FRONTEND=noninteractive apt-get --yes"

@@ -12,6 +12,8 @@ from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from quorate.lab.services import BASE_SERVICES
 
+pytestmark = pytest.mark.stage("heartbeat")
+
 NAMES = [service.name for service in BASE_SERVICES if not service.name.startswith("ndb-")]
 
 

@@ -21,6 +21,8 @@ from tests.support.browser import check_horizon
 from tests.support.lab.release import RELEASE
 from tests.support.lab.sandbox import Outcome, Sandbox, open_sandbox
 
+pytestmark = pytest.mark.stage("tools")
+
 PASSWORD = "p@ss+word&1"
 SERVER = "http://127.0.0.1"
 TOPOLOGY = """

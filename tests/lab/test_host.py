@@ -8,6 +8,8 @@ import pytest
 
 from quorate.lab import paths
 
+pytestmark = pytest.mark.stage("host")
+
 
 @pytest.mark.timeout(3 * 3600)
 def test_the_lab_works_in_a_stock_guest() -> None:

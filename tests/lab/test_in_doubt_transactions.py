@@ -12,7 +12,7 @@ from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from tests.support.lab.queues import assert_one_broker_cluster, fill, message_count
 
-pytestmark = pytest.mark.usefixtures("polling")
+pytestmark = [pytest.mark.stage("incidents"), pytest.mark.usefixtures("polling")]
 
 RESOURCE = "rabbitmq-clone"
 QUEUE = "survives-outage"

@@ -25,7 +25,7 @@ from quorate.lab.checkers.base import INVALID
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults import incidents
-from quorate.lab.faults.incidents import Incident
+from quorate.lab.faults.incidents import ScriptedIncident
 from quorate.lab.faults.process import Processes, SignalName
 from quorate.lab.faults.selection import NodesAt
 from quorate.lab.healing import healed_by
@@ -34,12 +34,14 @@ from tests.support.lab import queues, sentinels
 from tests.support.lab.outcomes import assert_valid
 from tests.support.lab.recovery import wait_until
 
+pytestmark = pytest.mark.stage("incidents")
+
 # Longer than the start timeout.
 SST_SECONDS = 310
 
 
 @contextmanager
-def incident(lab: Lab, fault: Incident) -> Iterator[None]:
+def incident(lab: Lab, fault: ScriptedIncident) -> Iterator[None]:
     """Inject *fault*. The lab must recover once its cause has been corrected."""
     with healed_by(lambda: health.wait_serving(lab, 240), lab.cleanup), fault.inject(lab, random.Random(0)):
         yield
@@ -141,6 +143,7 @@ def test_failing_start_does_not_keep_later_services_from_recovering(lab: Lab) ->
         print(f"keystone: {recovery_time(lab, 'keystone', 'n2'):.1f} s during the failing starts")
 
 
+@pytest.mark.stage("data")
 def test_zeroed_redo_log_counts_as_an_absent_node(lab: Lab) -> None:
     with incident(lab, incidents.ZEROED_REDO_LOG):
         await_reason(lab, "n3", "InnoDB")
@@ -152,6 +155,7 @@ def test_misspelled_broker_option(lab: Lab) -> None:
         await_reason(lab, "n2", "heartbeet")
 
 
+@pytest.mark.stage("mirrors")
 def test_isolated_broker_confirms_nothing_on_a_new_channel(lab: Lab) -> None:
     def is_confirmed() -> bool:
         try:
@@ -226,7 +230,7 @@ def recovery_time(lab: Lab, name: str, node: str) -> float:
     ],
     ids=["unreadable", "database-password", "dashboard", "hung"],
 )
-def test_application_that_cannot_load(lab: Lab, fault: Incident, cause: str) -> None:
+def test_application_that_cannot_load(lab: Lab, fault: ScriptedIncident, cause: str) -> None:
     with incident(lab, fault):
         # Shorter than the start timeout.
         await_reason(lab, "n2", cause, 60)
@@ -239,7 +243,7 @@ def test_application_that_cannot_load(lab: Lab, fault: Incident, cause: str) -> 
     [incidents.INVALID_DATABASE_URL, incidents.WRONG_SERVICE_PASSWORD, incidents.WRONG_KEYSTONE_URL],
     ids=lambda fault: fault.name,
 )
-def test_instance_that_alone_fails_its_clients_loses_its_traffic(lab: Lab, fault: Incident) -> None:
+def test_instance_that_alone_fails_its_clients_loses_its_traffic(lab: Lab, fault: ScriptedIncident) -> None:
     """Its version document or login page works, so only a client's request shows the mistake."""
 
     def is_restarted_and_withdrawn(report: Report) -> bool:
@@ -304,7 +308,7 @@ def test_cluster_restarts_after_a_crash_during_an_sst(lab: Lab) -> None:
     [(incidents.LOGIN_OVERLOAD, "did not answer"), (incidents.ROOT_PASSWORD, "login refused")],
     ids=["overload", "root-password"],
 )
-def test_working_instances_are_not_restarted(lab: Lab, fault: Incident, reason: str) -> None:
+def test_working_instances_are_not_restarted(lab: Lab, fault: ScriptedIncident, reason: str) -> None:
     def pids() -> list[str]:
         return [lab.exec(node, ["cat", f"/run/quorate/{fault.service}.pid"]).out for node in lab.nodes]
 
@@ -326,11 +330,13 @@ def run_scenario(lab: Lab, folder: Path, name: str, *workloads: str) -> runner.O
     return outcome
 
 
+@pytest.mark.stage("mirrors", cases=["isolated-queue-leader", "partition-between-mirrors"])
 @pytest.mark.parametrize("name", [each.name for each in scenarios.REGRESSIONS])
 def test_bugs_found_by_random_faults(lab: Lab, tmp_path: Path, name: str) -> None:
     assert_valid(run_scenario(lab, tmp_path, name))
 
 
+@pytest.mark.stage("data")
 def test_power_loss_loses_nothing(lab: Lab, tmp_path: Path) -> None:
     assert_valid(run_scenario(lab, tmp_path, "power-loss-on-all"))
 

@@ -17,7 +17,7 @@ from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lib.version import version_tuple
 from tests.support.lab.outcomes import assert_valid
 
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = [pytest.mark.stage("khepri"), pytest.mark.timeout(1800)]
 
 NAME = "khepri"
 SUBNET = "172.30.101.0/24"

@@ -20,6 +20,8 @@ from quorate.lab.docker import bringup, engine
 from quorate.lab.docker.lab import Lab, open_lab
 from tests.support.lab.release import RELEASE, TOPOLOGY
 
+pytestmark = pytest.mark.stage("tools")
+
 NAME = "loading"
 SUBNET = "172.30.79.0/24"
 
@@ -60,6 +62,7 @@ def live_cib(lab: Lab) -> str:
     return lab.exec("n1", ["cibadmin", "--query"]).out
 
 
+@pytest.mark.stage("core")
 def test_load_xml(lab: Lab, topology: Topology) -> None:
     generated = render_cib(build(topology))
     result = lab.exec("n1", ["crm", "configure", "load", "xml", "replace", upload(lab, generated)], timeout=60)
@@ -71,6 +74,7 @@ def test_load_xml(lab: Lab, topology: Topology) -> None:
     assert checked.err == ""
 
 
+@pytest.mark.stage("core")
 def test_load_crmsh_syntax(lab: Lab, topology: Topology) -> None:
     cib = build(topology)
     result = lab.exec("n1", ["crm", "configure", "load", "update", upload(lab, render_crm(cib))], timeout=60)

@@ -12,6 +12,8 @@ from quorate.lib.rc import DEGRADED, SUCCESS
 from tests.support.lab.agent_actions import exit_reason, run_action
 from tests.support.lab.queues import fill
 
+pytestmark = pytest.mark.stage("data")
+
 QUEUE = "lost"
 COLUMNS = ("name", "state", "online", "leader")
 # Erlang: delete every member's log, then run RabbitMQ's boot-time queue recovery, which creates empty logs.

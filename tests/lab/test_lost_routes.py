@@ -9,6 +9,8 @@ from tests.support.lab import sentinels
 from tests.support.lab.queues import channel
 from tests.support.lab.recovery import wait_until
 
+pytestmark = pytest.mark.stage("incidents")
+
 
 def broker_process(lab: Lab, node: str) -> str:
     return lab.exec(node, ["cat", "/run/quorate/rabbitmq.pid"], check=False).out

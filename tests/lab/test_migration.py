@@ -28,6 +28,8 @@ from tests.support.lab import migration_guide as guide
 from tests.support.lab.outcomes import assert_valid
 from tests.support.lab.pacemaker_shell import PacemakerShell
 
+pytestmark = pytest.mark.stage("migration")
+
 SERVICES = ("galera", "rabbitmq", "keystone", "nova-api", "dashboard")
 WORKLOADS = ("sql-set", "queue-mirrored", "queue-quorum", "ping-keystone", "ping-nova-api", "ping-dashboard")
 PROFILES = dict.fromkeys(WORKLOADS, LoadProfile(rate=10))

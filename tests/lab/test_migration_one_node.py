@@ -6,14 +6,14 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.cib.canonical.key import Key, Section
+from quorate.cib.canonical.key import Section, SettingKey
 from quorate.cib.canonical.normalize import normalize
 from quorate.lab.docker import engine
 from tests.support.lab import migration_guide as guide
 from tests.support.lab.pacemaker_shell import PacemakerShell, start_pacemaker
 from tests.support.lab.sandbox import Sandbox, open_sandbox
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.stage("tools"), pytest.mark.timeout(900)]
 
 PREPARE = """
     printf '%s\\n' '[mysqld]' wsrep_node_address=127.0.0.1 > /etc/mysql/mariadb.conf.d/99-test.cnf
@@ -68,8 +68,8 @@ def shell(node: Sandbox, tmp_path_factory: pytest.TempPathFactory) -> PacemakerS
 
 def agents(shell: PacemakerShell) -> list[str]:
     settings = normalize(shell("cibadmin --query")).settings
-    assert Key(Section.PROPERTY, "maintenance-mode") not in settings
-    return [settings[Key(Section.RESOURCE, name)] for name in ("p_db", "mq", "identity", "horizon")]
+    assert SettingKey(Section.PROPERTY, "maintenance-mode") not in settings
+    return [settings[SettingKey(Section.RESOURCE, name)] for name in ("p_db", "mq", "identity", "horizon")]
 
 
 def test_a_failed_probe_restores_the_old_agents(node: Sandbox, shell: PacemakerShell) -> None:

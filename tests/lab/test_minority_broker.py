@@ -15,7 +15,7 @@ from tests.support.lab.agent_actions import exit_reason, pid_of, run_action
 from tests.support.lab.queues import assert_one_broker_cluster, fill, members, message_count, mirrors, publish
 from tests.support.lab.release import HAS_MIRRORS, REPLICATED_TYPE
 
-pytestmark = pytest.mark.usefixtures("polling")
+pytestmark = [pytest.mark.stage("incidents"), pytest.mark.usefixtures("polling")]
 
 NODE = "n3"
 # Seconds. With net_ticktime 15, peers declare an unresponsive broker down after at most 18.75 s.
@@ -27,6 +27,7 @@ def partitions(lab: Lab) -> dict[str, list[str]]:
     return dict(json.loads(output)["partitions"])
 
 
+@pytest.mark.stage("mirrors")
 def test_minority_broker_restarts_and_rejoins_the_majority(maintenance: Lab) -> None:
     """It never paused, so RabbitMQ would leave it partitioned. Messages confirmed by the majority must survive."""
     lab = maintenance

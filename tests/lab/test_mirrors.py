@@ -7,6 +7,8 @@ import time
 from types import SimpleNamespace
 from typing import cast
 
+import pytest
+
 from quorate.agents.rabbitmq.parameters import PARAMETERS
 from quorate.agents.rabbitmq.queues.policies import mirror_definition
 from quorate.agents.rabbitmq.queues.queue_repair import unblock_queues
@@ -20,6 +22,8 @@ from quorate.lib.ocf.params import Params
 from tests.support.lab.queues import channel, fill, message_count, mirrors
 from tests.support.lab.release import needs_mirrors
 from tests.support.waiting import until
+
+pytestmark = pytest.mark.stage("incidents")
 
 QUEUE = "waits-for-a-mirror"
 LOOKUP_QUEUE = f'{{ok, Q}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{QUEUE}">>))'
@@ -87,6 +91,7 @@ def test_broker_code_is_preloaded(lab: Lab) -> None:
     assert LabControl(lab).text("eval", 'os:getenv("ERL_AFLAGS").').strip() == "false"
 
 
+@pytest.mark.stage("mirrors")
 @needs_mirrors
 def test_a_mirror_that_lacks_messages_is_not_promoted(lab: Lab) -> None:
     """The leader's broker dies while both mirrors are empty. The queue must wait for that broker."""

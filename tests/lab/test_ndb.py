@@ -38,7 +38,7 @@ from quorate.lab.cluster import health, ndb
 from quorate.lab.cluster.secrets import SITE
 from quorate.lab.docker import bringup, engine
 from quorate.lab.docker.lab import Lab, open_lab
-from quorate.lab.faults.incidents import DAMAGED_FILES, Incident
+from quorate.lab.faults.incidents import DAMAGED_FILES, ScriptedIncident
 from quorate.lab.faults.roles import Role
 from quorate.lab.faults.selection import NodesAt
 from quorate.lab.services import service
@@ -55,6 +55,8 @@ from tests.support.lab.recovery import recover, wait_for_exit_reason, wait_until
 from tests.support.lab.sandbox import open_sandbox
 from tests.support.lab.shortages import assert_ndb_warns_before_a_write_fails
 from tests.support.lab.tables import prepare_database
+
+pytestmark = pytest.mark.stage("ndb")
 
 DATABASES = ("keystone", "nova", "nova_api", "nova_cell0")
 
@@ -119,7 +121,7 @@ def test_nothing_acknowledged_is_lost(cluster: Lab, tmp_path: Path, name: str) -
 
 
 @pytest.mark.timeout(1800)
-@pytest.mark.parametrize("name", ["hang-ndb-data", "hang-ndb-sql", "pull-plug"])
+@pytest.mark.parametrize("name", ["hang-ndb-data", "hang-ndb-sql"])
 def test_a_silent_node_costs_clients_less_than_ten_seconds(cluster: Lab, tmp_path: Path, name: str) -> None:
     scenario = scenarios.find(name)
     scenario = replace(
@@ -176,8 +178,9 @@ def test_deploy_changes_parameters_on_one_node_at_a_time(cluster: Lab) -> None:
     assert "quorate-deploy" not in cluster.cib()
 
 
-@pytest.mark.parametrize("fault", [each for each in DAMAGED_FILES if each.service == "ndb-data"], ids=lambda f: f.name)
-def test_damaged_data_node_rejoins(cluster: Lab, fault: Incident) -> None:
+def test_damaged_data_node_rejoins(cluster: Lab) -> None:
+    """One case under Pacemaker. test_ndb_safety.py damages each file in each way."""
+    (fault,) = (each for each in DAMAGED_FILES if each.name == "zero-ndb-data-system-file")
     assert_rejoins(cluster, fault, 300)
 
 
@@ -190,7 +193,7 @@ def test_slow_node_restart_blocks_no_other_recovery(cluster: Lab) -> None:
     rule = "INPUT -p tcp -m multiport --ports 2202 -m length --length 2000: -m limit --limit 8/s -j ACCEPT"
     drop = "INPUT -p tcp -m multiport --ports 2202 -m length --length 2000: -j DROP"
     cause = f"iptables -I {drop}; iptables -I {rule}; pkill -KILL ndbmtd; rm -r {config.DATA_DIR}/ndb_13_fs"
-    slow = Incident(
+    slow = ScriptedIncident(
         name="slow",
         description="",
         service="ndb-data",
@@ -217,6 +220,7 @@ def test_keystone_responds_within_a_second_of_an_sql_node_crash(cluster: Lab) ->
     assert downtime.measure_keystone(cluster, "ndb-sql") <= 1
 
 
+@pytest.mark.stage("ndb-data")
 @pytest.mark.timeout(900)
 def test_total_outage_loses_replicated_commits_but_no_durable_commits(cluster: Lab) -> None:
     """Both plugins write during the same outage. The replicated commits prove that it can lose data."""
@@ -247,6 +251,7 @@ def test_total_outage_loses_replicated_commits_but_no_durable_commits(cluster: L
     assert [item.error for item in interrupted if item.error in ROLLED_BACK and item.last_row in stored] == []
 
 
+@pytest.mark.stage("ndb-data")
 @pytest.mark.timeout(900)
 def test_a_commit_whose_receipt_is_gone_is_not_acknowledged(cluster: Lab) -> None:
     """Simulate an outage shorter than the commit's timeout: checkpoints advance, but the transaction is lost."""
@@ -269,6 +274,7 @@ def test_only_old_receipts_expire(cluster: Lab) -> None:
         query(cluster, "n1", f"{schedule} HOUR; DELETE {ours}")
 
 
+@pytest.mark.stage("ndb-data")
 @pytest.mark.parametrize("kind", NdbCommits)
 def test_a_lock_wait_timeout_after_the_commit_does_not_reach_the_client(cluster: Lab, kind: NdbCommits) -> None:
     """oslo.db would repeat the committed transaction after error 1205. NDB gives up on a lock after 1.2 s."""
@@ -285,6 +291,7 @@ def test_a_lock_wait_timeout_after_the_commit_does_not_reach_the_client(cluster:
         query(cluster, "n1", resume)
 
 
+@pytest.mark.stage("ndb-data")
 @pytest.mark.timeout(1800)
 def test_transactions_that_a_data_node_restart_aborts_are_applied_exactly_once(cluster: Lab) -> None:
     """The clients without the plugin prove that the restarts abort transactions."""

@@ -23,19 +23,26 @@ from quorate.admin.workstation.nodeconfig.database import ACCOUNTS
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
 from quorate.admin.workstation.nodeconfig.render import render
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
-from quorate.agents.ndb.client import STARTED, STARTING, ManagementClient, ManagementUnavailable, NodeStatus, Sessions
+from quorate.agents.ndb.client import (
+    STARTED,
+    STARTING,
+    ManagementClient,
+    ManagementSessions,
+    ManagementUnavailable,
+    NodeStatus,
+)
 from quorate.agents.ndb.config import DATA_DIR, MANAGEMENT_PORT
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.topology.build import build
 from quorate.cib.topology.reader import parse_topology
 from quorate.lab.docker import engine
-from quorate.lab.faults.incidents import DAMAGED_FILES, Incident
+from quorate.lab.faults.incidents import DAMAGED_FILES, ScriptedIncident
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
 from tests.support.lab.bind import install
 from tests.support.lab.sandbox import Sandbox, open_sandbox
 
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = [pytest.mark.stage("ndb"), pytest.mark.timeout(1800)]
 
 NODES = ("n1", "n2", "n3")
 TOPOLOGY = """
@@ -104,7 +111,9 @@ class Cluster:
     def data_nodes(self) -> dict[int, NodeStatus]:
         """Return the statuses by node id, or nothing while the management nodes restart."""
         host = RealHost()
-        client = ManagementClient(host, [(address, MANAGEMENT_PORT) for address in self.addresses], "", Sessions(host))
+        client = ManagementClient(
+            host, [(address, MANAGEMENT_PORT) for address in self.addresses], "", ManagementSessions(host)
+        )
         try:
             return client.data_node_statuses(Deadline(host.clock, 5))
         except ManagementUnavailable:
@@ -220,6 +229,7 @@ MISTAKES = {
 }
 
 
+@pytest.mark.stage("ndb-data", cases=["initial"])
 @pytest.mark.parametrize("name", MISTAKES)
 def test_mistake_leaves_the_files_and_the_node_returns_after_its_correction(cluster: Cluster, name: str) -> None:
     mistake, correction = MISTAKES[name]
@@ -234,7 +244,7 @@ def test_mistake_leaves_the_files_and_the_node_returns_after_its_correction(clus
 
 
 @pytest.mark.parametrize("fault", [each for each in DAMAGED_FILES if each.service == "ndb-data"], ids=lambda f: f.name)
-def test_damaged_node_heals_or_names_the_command(cluster: Cluster, fault: Incident) -> None:
+def test_damaged_node_heals_or_names_the_command(cluster: Cluster, fault: ScriptedIncident) -> None:
     with cluster.peers_undisturbed():
         cluster.n3.sh(fault.cause)
         reason = cluster.wait_for_outcome()
@@ -283,6 +293,7 @@ def test_node_restart_that_fails_after_its_start_has_returned_shows_the_cause(cl
         cluster.n3.sh("systemctl stop crash; crm_resource -r ndb-data -d transfer_wait")
 
 
+@pytest.mark.stage("ndb-data")
 def test_second_cluster_is_stopped_and_keeps_its_data(cluster: Cluster) -> None:
     """Start n3's data node by hand, behind a firewall that lets only the management nodes see both clusters."""
     n3 = cluster.n3

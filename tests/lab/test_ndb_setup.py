@@ -19,6 +19,8 @@ from tests.support.lab.ndb_machine import cluster_of, set_up
 from tests.support.lab.release import RELEASE
 from tests.support.lab.sandbox import NODE, Sandbox
 
+pytestmark = pytest.mark.stage("ndb")
+
 DATADIR = "/var/lib/mysql-cluster/sql"
 LIKE_ORACLES = """
 for part in server client; do

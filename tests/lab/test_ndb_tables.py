@@ -16,6 +16,8 @@ from quorate.admin.workstation.ndb_schema.rules import COLLATION, Severity
 from quorate.admin.workstation.ndb_schema.schema import Column, Schema
 from quorate.lab.docker.lab import Lab
 
+pytestmark = pytest.mark.stage("tools")
+
 EXPECTED_ERRORS = {
     "keystone": [
         ("project_option", "fk-cascade-blob", "21034"),

@@ -11,6 +11,8 @@ from quorate.lib.rc import DEGRADED, ERR_ARGS, SUCCESS
 from tests.support.lab.pair import IPV4, IPV6, NAMES, SMALL_VM, Pair, listen_addresses
 from tests.support.lab.sandbox import Sandbox, open_sandbox
 
+pytestmark = pytest.mark.stage("agents")
+
 GALERA_FILE = "/etc/mysql/mariadb.conf.d/99-layout.cnf"
 GALERA = """[mysqld]
 bind-address = $address
@@ -146,6 +148,7 @@ def test_metrics_and_packet_filters_on_ipv6(systemd_sandbox: Sandbox) -> None:
     assert first.run("python3", "-c", LOST_NODE) == (0, "")
 
 
+@pytest.mark.stage("ndb")
 def test_ndb_forms_a_cluster_on_ipv6(ndb_image: str) -> None:
     client = engine.connect()
     with open_sandbox(client, ndb_image, systemd=True) as sandbox:

@@ -14,6 +14,8 @@ from quorate.lab.docker.lab import Lab, open_lab
 from tests.support.lab.outcomes import assert_valid
 from tests.support.lab.release import RELEASE, TOPOLOGY
 
+pytestmark = pytest.mark.stage("harness")
+
 UNITS = {"mariadb": "mariadbd", "rabbitmq-server": "beam.smp", "apache2": "apache2", "haproxy": "haproxy"}
 
 
@@ -42,6 +44,7 @@ def test_failed_boot_quotes_the_console(node_image: str) -> None:
     assert "permission denied" in systemd.unavailable_reason(engine.connect(), node_image, {})
 
 
+@pytest.mark.stage("heartbeat")
 @pytest.mark.timeout(1200)
 @pytest.mark.usefixtures("without_sys_admin")
 def test_lab_falls_back_to_direct_supervision(tmp_path: Path) -> None:

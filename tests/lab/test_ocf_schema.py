@@ -11,6 +11,8 @@ from quorate.lib.ocf.agent import Agent
 from tests.support.agent_matrices import every_agent
 from tests.support.agent_metadata import document
 
+pytestmark = pytest.mark.stage("tools")
+
 # Debian 12's Pacemaker lacks the schema, so it comes from Debian 13's package.
 FETCH = """
 schema=/usr/share/pacemaker/api/ocf-ra-1.1.rng

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from quorate import __version__
 from quorate.admin.installer import deb
 from quorate.admin.workstation.cluster import File
@@ -10,6 +12,8 @@ from quorate.lab.images.layers import PACKAGE_FILE
 from tests.support.lab.pacemaker_shell import start_pacemaker
 from tests.support.lab.sandbox import Sandbox
 from tests.support.releases import NEXT_VERSION, next_release
+
+pytestmark = pytest.mark.stage("agents")
 
 AGENTS = "/usr/lib/ocf/resource.d/quorate"
 ADD_RESOURCE = """

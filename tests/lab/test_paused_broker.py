@@ -13,7 +13,7 @@ from tests.support.lab.queues import assert_one_broker_cluster, fill, message_co
 from tests.support.lab.recovery import wait_until
 from tests.support.lab.release import needs_mirrors
 
-pytestmark = pytest.mark.usefixtures("polling")
+pytestmark = [pytest.mark.stage("incidents"), pytest.mark.usefixtures("polling")]
 
 CLONE = "rabbitmq-clone"
 BANS = f"//rsc_location[starts-with(@id, 'cli-ban-{CLONE}')]"
@@ -38,6 +38,7 @@ def stop_on(lab: Lab, node: str) -> None:
         time.sleep(0.5)
 
 
+@pytest.mark.stage("mirrors")
 @needs_mirrors
 @pytest.mark.timeout(600)
 def test_simultaneous_peer_starts_keep_the_paused_brokers_messages(lab: Lab) -> None:

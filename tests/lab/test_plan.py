@@ -21,8 +21,8 @@ from quorate.admin.workstation.cluster import File
 from quorate.cib.canonical.normalize import configuration, normalize
 from quorate.cib.plan.apply import Outcome, SettleTimeout, apply
 from quorate.cib.plan.errors import RolledBack, StalePlan
-from quorate.cib.plan.plan import Plan, make_plan
-from quorate.cib.plan.predict import Effect
+from quorate.cib.plan.plan import CibPlan, make_plan
+from quorate.cib.plan.predict import PredictedAction
 from quorate.cib.plan.push import load
 from quorate.cib.plan.reloading import read_reloadable_parameters
 from quorate.cib.scheduler.runner import parse
@@ -33,7 +33,7 @@ from quorate.lab.docker.lab import Lab
 from quorate.lab.logs import files
 from quorate.lib.cluster.gateway import Gateway
 
-pytestmark = pytest.mark.usefixtures("polling")
+pytestmark = [pytest.mark.stage("tools"), pytest.mark.usefixtures("polling")]
 
 PACEMAKER_LOG = "/var/log/pacemaker/pacemaker.log"
 RESULT = re.compile(r"Result of (start|stop|promote|demote|reload-agent) operation for (\S+) on (\S+): (?:ok|OK)")
@@ -199,7 +199,7 @@ class Log:
         return found
 
 
-def operations_of(effect: Effect) -> list[Operation]:
+def operations_of(effect: PredictedAction) -> list[Operation]:
     """The operations that *effect* stands for."""
     resource = effect.resource
     node = effect.node
@@ -221,11 +221,11 @@ def operations_of(effect: Effect) -> list[Operation]:
             return [(kind, resource, node)]
 
 
-def planned(plan: Plan) -> Counter[Operation]:
+def planned(plan: CibPlan) -> Counter[Operation]:
     return Counter(operation for effect in plan.prediction.effects for operation in operations_of(effect))
 
 
-def without_guesses(found: Counter[Operation], plan: Plan) -> Counter[Operation]:
+def without_guesses(found: Counter[Operation], plan: CibPlan) -> Counter[Operation]:
     """Omit role changes that the plan could only guess, because agents set promotion scores after they start."""
     guessed = plan.prediction.assumed_promotions
     return Counter(
@@ -246,13 +246,13 @@ class Deployment:
         self.cluster = Gateway(lab.remote, lab.nodes[0])
         self.configured = parse(lab.cib())
 
-    def plan(self, change: Change) -> Plan:
+    def plan(self, change: Change) -> CibPlan:
         """Plan the transition from the live CIB to the base configuration with *change*."""
         new = copy.deepcopy(self.configured)
         change(new)
         return make_plan(parse(self.lab.cib()), new, read_reloadable_parameters(self.cluster))
 
-    def apply(self, plan: Plan, *, rollback: bool = False) -> Outcome:
+    def apply(self, plan: CibPlan, *, rollback: bool = False) -> Outcome:
         return apply(
             plan,
             self.cluster,

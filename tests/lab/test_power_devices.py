@@ -20,7 +20,7 @@ from tests.support.lab.detection_time import TARGETS, measure_detection
 from tests.support.lab.environment import NAME
 from tests.support.lab.recovery import wait_until
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.stage("power"), pytest.mark.timeout(900)]
 
 (KEYSTONE,) = (target for target in TARGETS if target.name == "keystone")
 # Seconds by which two recoveries differ on a busy host. Waiting for the device would take up to 20.

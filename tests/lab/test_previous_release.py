@@ -20,7 +20,7 @@ import pytest
 
 from quorate.admin.workstation.deploy.services.accounts import change_accounts
 from quorate.agents.common.sql_readiness import TABLE
-from quorate.agents.sentinel.decide.reports import Step
+from quorate.agents.sentinel.decide.reports import EscalationStep
 from quorate.agents.sentinel.decide.rule import WINDOW
 from quorate.lab.cluster.decisions import decisions
 from quorate.lab.docker.lab import Lab
@@ -30,6 +30,8 @@ from tests.support.clients import ApiClient, Client, QueueClient, SqlClient, und
 from tests.support.lab.deployments import SHARED_HOST, SMALL, THREE, assert_clean
 from tests.support.lab.recovery import wait_until
 from tests.support.machines import FENCING, NETWORK, Machines, node_list, stock_machines
+
+pytestmark = pytest.mark.stage("upgrade")
 
 # This is not read from a guide, because it must remain a topology of the previous release.
 TOPOLOGY = f"""{SHARED_HOST}{node_list(THREE)}{FENCING}
@@ -90,7 +92,11 @@ def assert_old_node_is_only_withdrawn(lab: Lab, upgraded: Sequence[str]) -> None
     expected = [(old, f"the sentinel on {old} has an older version")] * len(upgraded)
 
     def is_removal_withheld() -> bool:
-        due = [(each["node"], each["obstacle"]) for each in findings(lab, upgraded) if each["step"] != Step.WITHDRAW]
+        due = [
+            (each["node"], each["obstacle"])
+            for each in findings(lab, upgraded)
+            if each["step"] != EscalationStep.WITHDRAW
+        ]
         print(f"Removals that are due, and their obstacles: {due}", flush=True)
         return due == expected
 

@@ -9,16 +9,16 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from lxml import etree
 
-from quorate.cib.prove.cases import Event, FailedStart, Failure, NodeLoss
+from quorate.cib.prove.cases import Event, FailedStart, MonitorFailure, NodeLoss
 from quorate.cib.prove.engine import predict_event
-from quorate.cib.prove.proof import Placement, Result
+from quorate.cib.prove.proof import CaseResult, Placement
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
 from quorate.lib.errors import Failed
 from tests.support.lab.recovery import wait_until
 from tests.support.lab.tables import kill_service
 
-pytestmark = pytest.mark.usefixtures("polling")
+pytestmark = [pytest.mark.stage("tools"), pytest.mark.usefixtures("polling")]
 
 MONITOR_INTERVAL_MS = 10_000
 SERVICES = ("galera", "rabbitmq", "keystone", "nova-api", "dashboard")
@@ -122,13 +122,13 @@ def await_changed(lab: Lab, before: dict[tuple[str, str], str], expected: set[tu
         time.sleep(0.5)
 
 
-def restarted(result: Result) -> set[tuple[str, str]]:
+def restarted(result: CaseResult) -> set[tuple[str, str]]:
     """Return the (service, node) pairs that are predicted to restart in the first phase. An alias has no process."""
     actions = (each for each in result.phases[0].actions if each.kind in ("recover", "restart"))
     return {(action.resource, action.node) for action in actions if not action.resource.startswith("dns-")}
 
 
-def proven(lab: Lab, *events: Event) -> Result:
+def proven(lab: Lab, *events: Event) -> CaseResult:
     """Predict *events* for the live CIB, and assert that no invariant is violated."""
     result = predict_event(root_of(lab), events)
     assert result.violations == ()
@@ -137,8 +137,8 @@ def proven(lab: Lab, *events: Event) -> Result:
 
 def test_failed_resources_are_recovered_in_place(lab: Lab) -> None:
     """Check two predictions at once: Keystone fails on one node and RabbitMQ on another."""
-    keystone = proven(lab, Failure("keystone", "n1", MONITOR_INTERVAL_MS))
-    rabbitmq = proven(lab, Failure("rabbitmq", "n3", MONITOR_INTERVAL_MS))
+    keystone = proven(lab, MonitorFailure("keystone", "n1", MONITOR_INTERVAL_MS))
+    rabbitmq = proven(lab, MonitorFailure("rabbitmq", "n3", MONITOR_INTERVAL_MS))
     before = processes(lab)
     kill_service(lab, "keystone", "n1")
     kill_service(lab, "rabbitmq", "n3")
@@ -219,7 +219,7 @@ def test_leftover_bans_prevent_failover(lab: Lab, load: Callable[[etree._Element
     for node in ("n1", "n2"):
         ban = {"id": f"cli-ban-proof-on-{node}", "rsc": "proof", "node": node, "score": "-INFINITY"}
         etree.SubElement(constraints, "rsc_location", ban)
-    result = predict_event(root, [Failure("proof", "n3", 2000)])
+    result = predict_event(root, [MonitorFailure("proof", "n3", 2000)])
     assert [violation.message for violation in result.violations if violation.invariant == "active"] == [
         "proof has 0 active; 1 required"
     ]
@@ -239,7 +239,7 @@ def test_mandatory_orders_without_interleave_restart_other_nodes(
         order.set("kind", "Mandatory")
     for pair in root.iterfind("configuration/resources//nvpair[@name='interleave']"):
         pair.set("value", "false")
-    result = predict_event(root, [Failure("keystone", "n1", MONITOR_INTERVAL_MS)])
+    result = predict_event(root, [MonitorFailure("keystone", "n1", MONITOR_INTERVAL_MS)])
     expected = restarted(result)
     assert {node for resource, node in expected if resource == "nova-api"} == set(lab.nodes)
     assert any(violation.invariant == "undisturbed" for violation in result.violations)
@@ -256,7 +256,7 @@ def test_monitor_with_on_fail_fence(lab: Lab, load: Callable[[etree._Element], N
     root = root_of(lab)
     for operation in root.iterfind("configuration/resources//primitive[@id='keystone']/operations/op[@name='monitor']"):
         operation.set("on-fail", "fence")
-    result = predict_event(root, [Failure("keystone", "n1", MONITOR_INTERVAL_MS)])
+    result = predict_event(root, [MonitorFailure("keystone", "n1", MONITOR_INTERVAL_MS)])
     assert result.fenced == ("n1",)
     # The operator has asked for this fencing.
     assert "fencing" not in {violation.invariant for violation in result.violations}

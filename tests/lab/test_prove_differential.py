@@ -17,8 +17,8 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from quorate.cib.prove.cases import FailedStart, Failure, NodeLoss
-from quorate.cib.prove.engine import Options, prove
+from quorate.cib.prove.cases import FailedStart, MonitorFailure, NodeLoss
+from quorate.cib.prove.engine import ProofOptions, prove
 from quorate.cib.prove.invariants import Invariants
 from quorate.cib.prove.proof import UNKNOWN
 from quorate.cib.query.resources import PROMOTED_ROLES
@@ -31,6 +31,8 @@ from quorate.lib.errors import Inconclusive
 from tests.support.cib import random_clusters
 from tests.support.cib.random_clusters import Instance
 from tests.support.lab.release import RELEASE, TOPOLOGY
+
+pytestmark = pytest.mark.stage("tools")
 
 NAME = "differential"
 SUBNET = "172.30.83.0/24"
@@ -108,7 +110,7 @@ def load(lab: Lab, text: str) -> str:
     return idle_cib(lab, ALL_JOINED)
 
 
-def inject(lab: Lab, event: NodeLoss | Failure | FailedStart) -> str:
+def inject(lab: Lab, event: NodeLoss | MonitorFailure | FailedStart) -> str:
     """Cause *event* and return the CIB after the cluster has handled it."""
     if isinstance(event, NodeLoss):
         (node,) = event.nodes
@@ -160,7 +162,7 @@ def test_placement(lab: Lab, seed: int, tmp_path: Path) -> None:
     (tmp_path / "outcome.json").write_text(json.dumps({"case": str(event), "placement": actual}))
 
     try:
-        (result,) = prove(parse(before), Invariants(), Options(only=str(event))).results
+        (result,) = prove(parse(before), Invariants(), ProofOptions(only=str(event))).results
     except Inconclusive as reason:
         pytest.skip(f"unknown: {reason}")
     if result.verdict == UNKNOWN:

@@ -12,7 +12,7 @@ from quorate.lab import paths
 from tests.support.lab.deployments import SHARED_HOST, SMALL, THREE, assert_clean
 from tests.support.machines import FENCING, Machines, node_list, stock_machines
 
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = [pytest.mark.stage("drill"), pytest.mark.timeout(1800)]
 
 GUIDE = (paths.PROJECT / "docs/guides/quorum-queues.md").read_text().partition("## Let Quorate migrate")[2]
 TOPOLOGY = f"""{SHARED_HOST}{node_list(THREE)}{FENCING}frontend: {{kind: local}}

@@ -23,7 +23,7 @@ from tests.support.lab.bind import install
 from tests.support.lab.release import needs_mirrors
 from tests.support.lab.sandbox import Sandbox, open_sandbox
 
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = [pytest.mark.stage("matrices"), pytest.mark.timeout(1800)]
 
 NODES = ("n1", "n2", "n3")
 TOPOLOGY = """
@@ -210,6 +210,7 @@ def test_new_disk_joins_although_it_hosted_an_unreplicated_queue(brokers: Broker
     brokers.assert_joined_as_new()
 
 
+@pytest.mark.stage("data")
 def test_second_cluster_is_stopped_and_keeps_its_messages(brokers: Brokers) -> None:
     # Without the arguments of an earlier join, with which the broker would join again by itself.
     brokers.restart_after("true")
@@ -254,6 +255,7 @@ def test_interrupted_replacement_of_a_member_is_finished(brokers: Brokers) -> No
     brokers.assert_intact()
 
 
+@pytest.mark.stage("data")
 def test_forged_log_text_changes_nothing(brokers: Brokers) -> None:
     install(brokers.n1, [ConfigFile("/tmp/forge.py", FORGE.encode())])
     brokers.n1.sh("for _ in 1 2 3 4; do setsid -f python3 /tmp/forge.py >/dev/null 2>&1; done")

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import pytest
+
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, SUCCESS
 from tests.support.lab.release import needs_mirrors
 from tests.support.lab.sandbox import Sandbox
+
+pytestmark = pytest.mark.stage("mirrors")
 
 SETUP = """
 echo -n cookie | install -o rabbitmq -m 400 /dev/stdin /var/lib/rabbitmq/.erlang.cookie

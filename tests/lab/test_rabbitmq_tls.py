@@ -15,7 +15,7 @@ from tests.support.lab.agent_actions import NODE, exit_reason, run_action
 from tests.support.lab.tables import kill
 
 # With a health lease from the sentinel, the depth-0 monitor would not run the agent.
-pytestmark = pytest.mark.usefixtures("polling")
+pytestmark = [pytest.mark.stage("agents"), pytest.mark.usefixtures("polling")]
 
 TLS_DIR = "/etc/rabbitmq/tls"
 CONFIG = "/etc/rabbitmq/conf.d/tls.conf"
@@ -63,7 +63,7 @@ def test_the_monitor_checks_the_tls_listener_and_the_status_its_certificate(encr
         assert result.rc == SUCCESS, f"level {depth}"
         assert exit_reason(result) == "", f"level {depth}"
     shortages = collect(encrypted.remote, timeout=60).shortages
-    assert [shortage.subject for shortage in shortages] == [f"{TLS_DIR}/node.pem"]
+    assert [warning.subject for warning in shortages] == [f"{TLS_DIR}/node.pem"]
     refused = run_action(encrypted, "rabbitmq", "monitor", depth=10, params={"tls_port": "5670"})
     assert refused.rc == DEGRADED
     assert exit_reason(refused) == "127.0.0.1:5670: connection refused"

@@ -28,6 +28,8 @@ from tests.support.lab.queues import (
 from tests.support.lab.release import HAS_MIRRORS, RELEASE, REPLICATED_TYPE, needs_mirrors
 from tests.support.lab.tables import assert_one_primary_component, database, kill_service, prepare_database, rows, write
 
+pytestmark = pytest.mark.stage("incidents")
+
 QUEUE = "kept"
 MESSAGES = 200
 SERVICES = ("galera", "rabbitmq", "keystone", "nova-api", "dashboard")
@@ -95,6 +97,7 @@ def test_the_smoke_scenarios_pass(lab: Lab, tmp_path: Path) -> None:
     assert_one_primary_component(lab)
 
 
+@pytest.mark.stage("core")
 @pytest.mark.timeout(600)
 def test_a_total_outage_of_database_and_broker_loses_nothing(lab: Lab, messages: int) -> None:
     """Kill all database servers and brokers at once. They must recover without manual intervention."""

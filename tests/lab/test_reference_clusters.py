@@ -22,11 +22,18 @@ from quorate.lab.workloads.base import LoadProfile
 from quorate.lab.workloads.sql_set import ProxiedSqlSet
 from tests.support.browser import check_horizon
 from tests.support.lab.backups import ARCHIVE, CONSENT, add_user, login_statuses
+from tests.support.lab.capture import assert_nothing_readable
 from tests.support.lab.deployments import assert_clean
 from tests.support.lab.outcomes import assert_valid, print_verdicts
 from tests.support.lab.procedures import under_load
 from tests.support.machines import Machines
 from tests.support.reference_clusters import REFERENCES, Reference, reference_machines
+
+pytestmark = [
+    pytest.mark.stage("reference-default", cases=["default"]),
+    pytest.mark.stage("reference-original", cases=["original"]),
+    pytest.mark.stage("reference-recommended", cases=["recommended"]),
+]
 
 # Seconds for a node to boot and start all services. An NDB data node then still copies its rows.
 RECOVERY = 600.0
@@ -94,7 +101,7 @@ def assert_every_panel_of_horizon_loads(machines: Machines, address: str) -> Non
 @pytest.mark.parametrize("reference", REFERENCES, ids=lambda reference: reference.name)
 def test_from_deployment_to_restore(reference: Reference, tmp_path: Path) -> None:
     queue = f"queue-{reference.queues}"
-    # The part `deployment` does this on Debian 12.
+    # The stage `deploy` does this on Debian 12.
     opens_horizon = reference.name == "recommended"
     if opens_horizon:
         # Building the browser's image beside the cluster would starve it.
@@ -103,6 +110,7 @@ def test_from_deployment_to_restore(reference: Reference, tmp_path: Path) -> Non
         assert_a_machine_with_data_is_refused(machines)
         machines.run("deploy", "--yes")
         add_user(machines.lab, User(DEMO_USER, machines.lab.secrets.demo_password, DEMO_PROJECT, ["member"]))
+        assert_nothing_readable(machines.lab)
         pulled_plug = inject(machines, "pull-plug-on-holder", queue)
         hung_node = inject(machines, "hung-node-on-holder", queue)
         change_a_setting(machines, queue)

@@ -4,13 +4,24 @@ from __future__ import annotations
 
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
+from quorate.admin.node.status.command import collect
+from quorate.admin.workstation.cluster import File
+from quorate.admin.workstation.deploy.services.accounts import sql
+from quorate.lab.cluster import health
 from quorate.lab.docker import state
 from quorate.lab.docker.lab import Lab
+from quorate.lib.cluster.remote import Unreachable
+from quorate.lib.errors import Failed
+from quorate.lib.ocf.declare import PID_FILE
 from tests.support.lab.procedures import under_load
+
+pytestmark = pytest.mark.stage("tools")
 
 APIS = ("ping-keystone", "ping-nova-api")
 
@@ -21,6 +32,11 @@ def quorate(lab: Lab, *arguments: str | Path, rc: int = 0) -> str:
     print(done.stdout)
     assert done.returncode == rc
     return done.stdout
+
+
+def start_time(lab: Lab, node: str) -> str:
+    """Return when the init process of *node* started. A container shares the boot id of its host."""
+    return lab.exec(node, ["cut", "-d", " ", "-f", "22", "/proc/1/stat"]).out
 
 
 def test_an_unchanged_topology_plans_nothing(lab: Lab) -> None:
@@ -61,3 +77,78 @@ def test_a_backup_avoids_a_node_without_space(lab: Lab, tmp_path: Path) -> None:
     finally:
         lab.exec(node, ["umount", "/var/backups"])
     assert "Expect an outage of about" in quorate(lab, "restore", tmp_path / "backup.tar", "--dry-run")
+
+
+def test_an_upgrade_that_cannot_reach_a_repository_fails_and_reboots_nothing(lab: Lab) -> None:
+    node = lab.nodes[-1]
+    before = start_time(lab, node)
+    source = File("/etc/apt/sources.list.d/closed.list", b"deb http://127.0.0.1:9/debian stable main\n")
+    lab.put(node, [source])
+    try:
+        output = quorate(lab, "restart", "--machines", "--upgrade", "--node", node, "--yes", rc=1)
+    finally:
+        lab.exec(node, ["rm", source.path])
+    assert "127.0.0.1:9" in output
+    assert start_time(lab, node) == before
+
+
+def test_a_restart_replaces_the_process_and_fails_no_request(lab: Lab, tmp_path: Path) -> None:
+    def pid_files() -> set[str]:
+        return {lab.exec(node, ["cat", PID_FILE.path("keystone")]).out for node in lab.nodes}
+
+    def restart() -> None:
+        quorate(lab, "restart", "keystone", "--yes")
+
+    before = pid_files()
+    under_load(lab, tmp_path, restart, APIS, uninterrupted=APIS)
+    assert pid_files().isdisjoint(before)
+
+
+def test_a_rotation_gives_all_nodes_the_same_new_fernet_keys(lab: Lab) -> None:
+    def digests() -> set[str]:
+        return {lab.exec(node, ["sh", "-c", "sha256sum /etc/keystone/fernet-keys/*"]).out for node in lab.nodes}
+
+    before = digests()
+    quorate(lab, "rotate", "fernet-keys", "--yes")
+    (after,) = digests()
+    assert after not in before
+    health.wait_serving(lab)
+    assert "The cluster matches the topology." in quorate(lab, "deploy", "--dry-run")
+
+
+@pytest.mark.timeout(900)
+def test_a_node_that_reboots_returns_by_itself(lab: Lab) -> None:
+    node = lab.nodes[-1]
+    before = start_time(lab, node)
+    # The reboot may end the command before it has an exit code.
+    with suppress(Unreachable):
+        lab.exec(node, ["systemctl", "reboot"], check=False)
+
+    def problems() -> list[str]:
+        try:
+            return [f"{node} has not rebooted"] if start_time(lab, node) == before else []
+        except Failed as failure:
+            return [str(failure)]
+
+    lab.wait_for(problems, 300)
+    health.wait_serving(lab)
+
+
+@pytest.mark.timeout(1500)
+def test_a_restore_brings_back_the_data_and_is_named_first_in_the_status(lab: Lab, tmp_path: Path) -> None:
+    node = lab.nodes[0]
+    archive = tmp_path / "backup.tar"
+    quorate(lab, "backup", archive)
+    sql(lab, node, "INSERT INTO keystone.region (id, description) VALUES ('after-the-backup', '')")
+    outages = []
+    with ThreadPoolExecutor(1) as pool:
+        restore = pool.submit(quorate, lab, "restore", archive, "--allow-outage", "--yes")
+        while not wait([restore], timeout=3).done:
+            report = collect(lab.remote)
+            if report.unavailable:
+                outages.append(report)
+        restore.result()
+    assert outages
+    assert {report.headline.partition(": ")[2].partition(".")[0] for report in outages} == {"A restore is running"}
+    assert "after-the-backup" not in sql(lab, node, "SELECT id FROM keystone.region")
+    health.wait_serving(lab)

@@ -6,6 +6,7 @@ import copy
 import json
 from pathlib import Path
 
+import pytest
 from lxml import etree
 
 from quorate.cib.canonical.normalize import configuration
@@ -18,6 +19,8 @@ from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.process import Processes
 from quorate.lib.cluster.gateway import Gateway
 from tests.support.lab.release import HAS_MIRRORS
+
+pytestmark = pytest.mark.stage("agents")
 
 BROKERS = services.service("rabbitmq")
 

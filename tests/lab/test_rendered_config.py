@@ -17,6 +17,8 @@ from tests.support.lab.openstack import NOVA_DATABASES
 from tests.support.lab.pair import enable_ipv6
 from tests.support.lab.sandbox import Sandbox
 
+pytestmark = pytest.mark.stage("agents")
+
 IPV4 = """\
 nodes:
   - {name: n1, address: 127.0.0.1, ring1-address: 127.0.1.1}
@@ -56,7 +58,7 @@ def copy_script(sandbox: Sandbox, topology: str) -> None:
     supplied = {"amqp-password": PASSWORD, "nova-service-password": PASSWORD, "nova-db-password": SQL_PASSWORD}
     secrets = Secrets({name: value.encode() for name, value in supplied.items()})
     script = install_script(*next(iter(render(parse_topology(topology), secrets).files.items())))
-    root = archive.Accounts({"root": 0}, {"root": 0})
+    root = archive.ImageAccounts({"root": 0}, {"root": 0})
     archive.put_files(sandbox.container, [File("/root/install.sh", script, mode=0o600)], root)
 
 

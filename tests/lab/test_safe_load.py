@@ -7,11 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cib.canonical.key import Key, Part, Section
+from quorate.cib.canonical.key import Section, SettingKey, SettingKind
 from quorate.cib.canonical.normalize import normalize
 from quorate.lab.docker import engine
 from tests.support.lab.pacemaker_shell import PacemakerShell, start_pacemaker
 from tests.support.lab.sandbox import Sandbox, open_sandbox
+
+pytestmark = pytest.mark.stage("tools")
 
 GUIDE = Path(__file__).parents[2] / "docs/guides/cib.md"
 (LOAD,) = (line for line in GUIDE.read_text().splitlines() if line.startswith("quorate") and "configure load" in line)
@@ -78,7 +80,7 @@ def shell(node: Sandbox, tmp_path: Path) -> PacemakerShell:
     return PacemakerShell(str(node.container.id), tmp_path)
 
 
-def settings(shell: PacemakerShell) -> dict[Key, str]:
+def settings(shell: PacemakerShell) -> dict[SettingKey, str]:
     return dict(normalize(shell("cibadmin --query")).settings)
 
 
@@ -113,13 +115,13 @@ def test_busy_cluster_keeps_everything_else(shell: PacemakerShell, maintenance: 
     assert {
         key for key in after.keys() - before.keys() if key.section not in (Section.RESOURCE, Section.CONSTRAINT)
     } == {
-        Key(Section.NODE, "n1", Part.ATTRIBUTE, "rack"),
-        Key(Section.NODE, "n2", Part.ATTRIBUTE, "controller-role"),
-        Key(Section.NODE, "n3", Part.ATTRIBUTE, "controller-role"),
-        Key(Section.FENCING_LEVEL, "n1", name="1"),
-        Key(Section.PROPERTY, "start-failure-is-fatal"),
+        SettingKey(Section.NODE, "n1", SettingKind.ATTRIBUTE, "rack"),
+        SettingKey(Section.NODE, "n2", SettingKind.ATTRIBUTE, "controller-role"),
+        SettingKey(Section.NODE, "n3", SettingKind.ATTRIBUTE, "controller-role"),
+        SettingKey(Section.FENCING_LEVEL, "n1", name="1"),
+        SettingKey(Section.PROPERTY, "start-failure-is-fatal"),
     }
-    assert after[Key(Section.RESOURCE, "keystone-clone", Part.META, "migration-threshold")] == "5"
+    assert after[SettingKey(Section.RESOURCE, "keystone-clone", SettingKind.META, "migration-threshold")] == "5"
     assert shell(history) == operations
     assert shell("quorate cib generate topology.yaml --against live") == ""
 
@@ -144,11 +146,11 @@ def test_edited_topology_keeps_manual_changes(shell: PacemakerShell) -> None:
     before = settings(shell)
     shell(LOAD)
     assert settings(shell) == before | {
-        Key(Section.RESOURCE, "app", Part.PARAMETER, "fake"): "two",
-        Key(Section.RESOURCE, "job", Part.PARAMETER, "fake"): "two",
-        Key(Section.RESOURCE, "power", Part.PARAMETER, "ip"): "192.0.2.10",
-        Key(Section.NODE, "n1", Part.ATTRIBUTE, "rack"): "r2",
-        Key(Section.RESOURCE_DEFAULT, "failure-timeout"): "99s",
+        SettingKey(Section.RESOURCE, "app", SettingKind.PARAMETER, "fake"): "two",
+        SettingKey(Section.RESOURCE, "job", SettingKind.PARAMETER, "fake"): "two",
+        SettingKey(Section.RESOURCE, "power", SettingKind.PARAMETER, "ip"): "192.0.2.10",
+        SettingKey(Section.NODE, "n1", SettingKind.ATTRIBUTE, "rack"): "r2",
+        SettingKey(Section.RESOURCE_DEFAULT, "failure-timeout"): "99s",
     }
 
 

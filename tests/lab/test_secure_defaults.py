@@ -19,7 +19,7 @@ from tests.support.lab.haproxy import wait_for_check
 from tests.support.lab.sandbox import Sandbox
 from tests.support.waiting import until
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.stage("agents"), pytest.mark.timeout(900)]
 
 TOPOLOGY = parse_topology("""
 nodes: [{name: n1, address: 192.0.2.1}]
@@ -116,7 +116,7 @@ assert not region.get("a")
 
 def copy_script(sandbox: Sandbox, secrets: Secrets) -> None:
     script = install_script("n1", render(TOPOLOGY, secrets).files["n1"])
-    root = archive.Accounts({"root": 0}, {"root": 0})
+    root = archive.ImageAccounts({"root": 0}, {"root": 0})
     archive.put_files(sandbox.container, [File("/root/install.sh", script, mode=0o600)], root)
 
 

@@ -22,6 +22,8 @@ from tests.support.lab import actions, detection_time, sentinels
 from tests.support.lab.detection_time import TARGETS, Target
 from tests.support.lab.tables import database, prepare_database
 
+pytestmark = pytest.mark.stage("agents")
+
 NAMES = tuple(service.name for service in BASE_SERVICES if not service.name.startswith("ndb-"))
 HAPROXY = "haproxy"
 MAX_HANG_DETECTION = 12.0
@@ -134,6 +136,7 @@ def test_every_service_is_watched_on_every_node(ready: Lab) -> None:
         assert ready.exec(node, ["stat", "-c", "%a %U", "/run/quorate/sentinel"]).out == "700 root\n"
 
 
+@pytest.mark.stage("core")
 @pytest.mark.parametrize(("name", "index"), [(name, index) for index, name in enumerate(NAMES)])
 def test_killed_service_is_reported_by_the_sentinel(lab: Lab, name: str, index: int) -> None:
     """The default lab has the sentinel, so `make test-lab` can do without the four changes of the CIB in ``ready``."""

@@ -15,7 +15,9 @@ from tests.support.expiring_certificates import certificate
 from tests.support.lab import queues
 from tests.support.lab.agent_actions import run_action
 from tests.support.lab.environment import NAME
-from tests.support.lab.shortages import announced, assert_ndb_warns_before_a_write_fails, healthy_report
+from tests.support.lab.shortages import announced, healthy_report
+
+pytestmark = pytest.mark.stage("tools")
 
 NODE = "n2"
 
@@ -47,11 +49,11 @@ def test_an_expiring_certificate_for_sst_or_sql(running: Lab) -> None:
         pytest.skip("this lab's database has no certificate")
     try:
         running.exec(NODE, ["tee", path], stdin=certificate(10))
-        (shortage,) = healthy_report(running).shortages
+        (warning,) = healthy_report(running).shortages
     finally:
         running.exec(NODE, ["tee", path], stdin=original.out)
-    assert shortage.subject == path
-    assert shortage.nodes == [NODE]
+    assert warning.subject == path
+    assert warning.nodes == [NODE]
 
 
 def test_a_brokers_disk_before_its_alarm(running: Lab) -> None:
@@ -62,17 +64,17 @@ def test_a_brokers_disk_before_its_alarm(running: Lab) -> None:
     try:
         # The lab's disk_free_limit is 200 MB. With 320 MB left, df shows only about 80%.
         running.exec(NODE, ["fallocate", "--length", str(int(available) - 320 * 10**6), ballast])
-        (shortage,) = healthy_report(running).shortages
+        (warning,) = healthy_report(running).shortages
     finally:
         running.exec(NODE, ["rm", "-f", ballast])
-    assert shortage.kind is Kind.DISK
-    assert shortage.nodes == [NODE]
+    assert warning.kind is Kind.DISK
+    assert warning.nodes == [NODE]
 
 
 def test_a_queue_without_a_consumer(running: Lab) -> None:
     def unannounced() -> list[str]:
         run_action(running, "rabbitmq", "monitor", depth=20, node=NODE)
-        subjects = [shortage.subject for shortage in healthy_report(running).shortages]
+        subjects = [warning.subject for warning in healthy_report(running).shortages]
         return [] if subjects == ["unread"] else [f"the status warns of {subjects}"]
 
     with ExitStack() as cleanup:
@@ -87,10 +89,3 @@ def test_a_queue_without_a_consumer(running: Lab) -> None:
             channel.basic_publish("", "unread", b"")
         running.wait_for(unannounced, 90)
     assert announced(running) == set()
-
-
-@pytest.mark.timeout(900)
-def test_filling_ndbs_memory_gives_a_warning_before_the_first_write_fails(running: Lab) -> None:
-    if not running.on_ndb:
-        pytest.skip("this lab has no MySQL Cluster")
-    assert_ndb_warns_before_a_write_fails(running)

@@ -1,4 +1,4 @@
-"""The lab's further networks, the faults that make a controller sick, and the scenarios of the group ``sick``.
+"""The lab's further networks, and the clients' failover from a controller that is sick or has lost its power.
 
 This uses the running lab, which must have lab/topologies/vip.yaml.
 """
@@ -17,6 +17,7 @@ import pytest
 
 from quorate.lab.chaos import runner
 from quorate.lab.chaos.scenario import Scenario
+from quorate.lab.chaos.scenarios import PLUGS
 from quorate.lab.chaos.sick import SICK
 from quorate.lab.cluster import health
 from quorate.lab.docker import engine
@@ -24,11 +25,12 @@ from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.docker.restore import LabRestorer
 from quorate.lab.faults.operations import await_state
 from quorate.lab.guard.switch import DropPackets, PullCable
+from quorate.lab.workloads.rpc import Rpc
 from tests.support.lab.environment import NAME
 from tests.support.lab.outcomes import assert_valid
 from tests.support.lab.recovery import wait_until
 
-pytestmark = pytest.mark.timeout(1200)
+pytestmark = [pytest.mark.stage("address"), pytest.mark.timeout(1200)]
 
 NODE = "n3"
 PUBLIC_INTERFACE = "eth1"
@@ -41,7 +43,7 @@ import time
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import open_lab
 from quorate.lab.guard.cgroups import LimitCpu
-from quorate.lab.guard.container import Program
+from quorate.lab.guard.container import ProgramSelector
 from quorate.lab.guard.processes import StopProcesses
 with open_lab({lab!r}, engine.connect()).require_machines().hold({node!r}, {mechanism}, 300):
     print("held", flush=True)
@@ -145,7 +147,7 @@ def cpu_share(lab: Lab, pid: str) -> float:
     ("mechanism", "max_share"),
     [
         pytest.param("StopProcesses()", 0.0, id="hang"),
-        pytest.param("LimitCpu(0.05, (Program(('sha256sum',)),))", 0.08, id="slow-process"),
+        pytest.param("LimitCpu(0.05, (ProgramSelector(('sha256sum',)),))", 0.08, id="slow-process"),
         pytest.param("LimitCpu(0.2)", 0.25, id="slow-node"),
     ],
 )
@@ -168,8 +170,15 @@ def test_a_fault_takes_effect_and_ends_when_its_requester_is_killed(
     assert lab.exec(NODE, ["pgrep", "--list-name", "--runstates", "T"], check=False).out == ""
 
 
+def test_each_rpc_host_prefers_another_broker(lab: Lab) -> None:
+    with Rpc().hosts(lab) as hosts:
+        for node in lab.nodes:
+            peers = lab.exec(node, ["ss", "-Htn", "state", "established", "sport = :5672 or sport = :5671"]).out
+            assert sum(f" {host.address}:" in peers for host in hosts) == 1
+
+
 @pytest.mark.timeout(1800)
-@pytest.mark.parametrize("scenario", SICK, ids=lambda scenario: scenario.name)
+@pytest.mark.parametrize("scenario", [*PLUGS, *SICK], ids=lambda scenario: scenario.name)
 def test_clients_fail_over(lab: Lab, scenario: Scenario, tmp_path: Path) -> None:
     LabRestorer(lab).restore(audited=True)
     outcome = runner.run(scenario, lab, tmp_path / "run", seed=1)

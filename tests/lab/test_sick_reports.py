@@ -23,7 +23,7 @@ from tests.support.lab import sentinels
 from tests.support.lab.environment import NAME
 from tests.support.lab.recovery import recover, wait_until
 
-pytestmark = pytest.mark.timeout(1200)
+pytestmark = [pytest.mark.stage("address"), pytest.mark.timeout(1200)]
 
 SICK_NODE = "n3"
 PEER = "n1"
@@ -146,7 +146,7 @@ def test_with_reports_only_the_status_names_the_node_and_nothing_is_stopped(lab:
 def test_a_member_that_relapses_is_banned_for_longer_unless_the_operator_ends_that(lab: Lab) -> None:
     shell(lab, SICK_NODE, RAISE_ALARM)
     wait_until("the broker is cut off", lambda: decisions(lab, PEER), 60)
-    wait_until("the broker is fully back", lambda: not decisions(lab, PEER)[0].is_open, 300)
+    wait_until("the broker has recovered", lambda: not decisions(lab, PEER)[0].is_open, 300)
     shell(lab, SICK_NODE, RAISE_ALARM)
     wait_until("the broker is cut off again", lambda: len(decisions(lab, PEER)) == 2, 60)
     time.sleep(2 * WINDOW)

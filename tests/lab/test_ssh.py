@@ -13,6 +13,8 @@ from quorate.admin.node.status.model import Verdict
 from quorate.lab.docker.lab import Lab
 from tests.support.lab.ssh import GUEST, OPERATOR, SshWorkstation, ssh_workstation
 
+pytestmark = pytest.mark.stage("tools")
+
 LOGINS = pytest.mark.parametrize("login", ["", f"{OPERATOR}@"], ids=["root", "sudo"])
 RESOURCE = "ssh-test"
 

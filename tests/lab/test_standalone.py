@@ -6,6 +6,8 @@ import pytest
 
 from tests.support.lab.sandbox import Sandbox
 
+pytestmark = pytest.mark.stage("agents")
+
 COOKIE = "/var/lib/rabbitmq/.erlang.cookie"
 
 

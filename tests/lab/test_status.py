@@ -8,12 +8,22 @@ import time
 from contextlib import ExitStack
 from pathlib import Path
 
-from quorate.admin.node.status.model import CLUSTER, Verdict
+import pytest
+
+from quorate.admin.node.status.collection import OBSERVE
+from quorate.admin.node.status.command import collect
+from quorate.admin.node.status.model import CLUSTER, Report, Verdict
+from quorate.admin.node.status.observation import Observation
+from quorate.admin.workstation import bundle
 from quorate.lab.cluster.config import FENCING_SECRET
 from quorate.lab.docker.lab import Lab
 from quorate.lab.docker.restore import LabRestorer
-from quorate.lab.faults.composed.aliases import sickness
+from quorate.lab.faults.composed.aliases import service_fault, sickness
+from quorate.lab.faults.composed.names import parse
+from quorate.lib.cluster.status_codes import Code
 from tests.support.lab.ssh import ssh_workstation
+
+pytestmark = pytest.mark.stage("tools")
 
 
 def outcome(rc: int, output: str) -> tuple[int, list[str], list[str]]:
@@ -91,3 +101,57 @@ def test_each_healthy_node_names_a_hung_node_and_never_itself(lab: Lab) -> None:
                     assert report["causes"][0]["nodes"] == list(injected.nodes)
     finally:
         LabRestorer(lab).restore(audited=True)
+
+
+def status_that_blames(lab: Lab, node: str, code: Code | None = None) -> Report:
+    """Return the first report in which the first cause names only *node*, and has *code* if that is given."""
+    reports = []
+
+    def problems() -> list[str]:
+        reports.append(report := collect(lab.remote))
+        is_blamed = report.causes and report.causes[0].nodes == [node] and code in (None, report.causes[0].code)
+        return [] if is_blamed else [report.summary]
+
+    lab.wait_for(problems, 60)
+    print(reports[-1].as_text())
+    return reports[-1]
+
+
+def test_the_default_status_leaves_the_apis_to_the_sentinels(lab: Lab) -> None:
+    output = lab.exec("n1", [*OBSERVE, "60", "--evidence=recent"]).out
+    assert {"keystone", "nova-api"} <= set(Observation.decode("n1", output, "").delegated)
+    report = collect(lab.remote, timeout=60)
+    assert (report.verdict, report.checked) == (Verdict.OK, lab.nodes)
+
+
+def test_a_full_disk_is_the_first_cause(lab: Lab) -> None:
+    try:
+        with service_fault("disk-full-rabbitmq", "3").inject(lab, random.Random(0)) as injected:
+            (node,) = injected.nodes
+            assert Code.DISK_FULL in status_that_blames(lab, node, Code.DISK_FULL).headline
+    finally:
+        LabRestorer(lab).restore(audited=True)
+
+
+def test_a_node_without_free_ports_gets_at_most_three_next_steps(lab: Lab) -> None:
+    try:
+        with parse("limit-ports-on-3").inject(lab, random.Random(0)) as injected:
+            (node,) = injected.nodes
+            assert 1 <= status_that_blames(lab, node).as_text().count("Next step:") <= 3
+    finally:
+        LabRestorer(lab).restore(audited=True)
+
+
+def test_the_bundle_has_the_report_of_a_crashed_server(lab: Lab, tmp_path: Path) -> None:
+    if lab.on_ndb:
+        crash, name = ["pkill", "--newest", "-SEGV", "-x", "ndbmtd|ndbd"], "ndb_*_error.log"
+    else:
+        crash, name = ["pkill", "-USR1", "-x", "beam.smp"], "erl_crash.dump"
+    search = ["find", "/var/lib", "/var/log", "-name", name, "-size", "+0", "-mmin", "-2"]
+    try:
+        lab.exec("n3", crash)
+        lab.wait_for(lambda: [] if lab.exec("n3", search, check=False).out else [f"no {name}"], 60)
+        bundle.collect(lab.remote, tmp_path / "bundle")
+    finally:
+        LabRestorer(lab).restore(audited=True)
+    assert [path for path in (tmp_path / "bundle").rglob(name) if "n3" in path.parts and path.stat().st_size]

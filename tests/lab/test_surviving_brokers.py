@@ -17,7 +17,7 @@ from tests.support.lab.release import needs_mirrors
 from tests.support.lab.tables import kill_service
 
 # The sentinel would restart the broker at once, adding its boot and resynchronisation to the measured pause.
-pytestmark = pytest.mark.usefixtures("polling")
+pytestmark = [pytest.mark.stage("incidents"), pytest.mark.usefixtures("polling")]
 
 BEFORE = 3.0
 AFTER = 10.0

@@ -18,6 +18,8 @@ from tests.support.lab.units import (
     write,
 )
 
+pytestmark = pytest.mark.stage("agents")
+
 UNITS = {"galera": "mariadb", "rabbitmq": "rabbitmq-server", "sentinel": "quorate-sentinel"}
 AGENTS = "/usr/lib/ocf/resource.d/quorate"
 SERVERS = "mariadbd,mysqld_safe,beam.smp,quorate-sentinel"
@@ -239,6 +241,7 @@ def test_broker_does_not_inherit_the_file_limit_of_pacemaker(node: Sandbox, supe
     assert outcome.output.count("ESTAB") == count, outcome.output[-2000:]
 
 
+@pytest.mark.stage("ndb")
 def test_ndb_nodes_run_in_the_shipped_units(ndb_image: str) -> None:
     client = engine.connect()
     names = ("ndb-mgmd", "ndb-data", "ndb-sql")

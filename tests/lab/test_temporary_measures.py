@@ -7,7 +7,7 @@ import pytest
 from tests.support.lab.pacemaker_shell import start_pacemaker
 from tests.support.lab.sandbox import Sandbox
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = [pytest.mark.stage("agents"), pytest.mark.timeout(600)]
 
 # Each tool kills its caller as soon as it has forged a fail count.
 KILLING_TOOLS = r"""

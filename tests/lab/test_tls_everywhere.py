@@ -24,7 +24,7 @@ from quorate.lib.rc import DEGRADED
 from tests.support.lab.pair import enable_ipv6, replace_pacemaker
 from tests.support.lab.sandbox import Outcome, Sandbox, open_sandbox
 
-pytestmark = pytest.mark.timeout(1800)
+pytestmark = [pytest.mark.stage("agents"), pytest.mark.timeout(1800)]
 
 CLUSTER = """\
 nodes: [{name: n1, address: "fd00::1"}]
@@ -66,7 +66,7 @@ oslo_messaging.RPCClient(oslo_messaging.get_rpc_transport(conf), target, retry=0
 
 def install(node: Sandbox, topology: Topology, secrets: Secrets, option: str = "") -> Outcome:
     script = File("/root/install.sh", install_script("n1", render(topology, secrets).files["n1"]), mode=0o600)
-    archive.put_files(node.container, [script], archive.Accounts({"root": 0}, {"root": 0}))
+    archive.put_files(node.container, [script], archive.ImageAccounts({"root": 0}, {"root": 0}))
     return node.run("sh", "-c", f"sh -s -- {option} < /root/install.sh")
 
 
@@ -148,6 +148,7 @@ def test_every_connection_uses_tls_after_the_switch(systemd_sandbox: Sandbox, mo
     assert "RabbitMQ is running with TLS" in install(node, before, secrets).output
 
 
+@pytest.mark.stage("ndb")
 def test_ndb_admits_only_nodes_with_a_certificate(ndb_image: str) -> None:
     topology = parse_topology(NDB)
     with open_sandbox(engine.connect(), ndb_image, systemd=True) as node:

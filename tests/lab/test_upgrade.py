@@ -22,6 +22,8 @@ from tests.support.lab import sentinels
 from tests.support.lab.procedures import under_load
 from tests.support.releases import NEXT_VERSION, next_release
 
+pytestmark = pytest.mark.stage("agents")
+
 WORKLOADS = ("sql-set", "queue-mirrored", "queue-quorum", "ping-keystone", "ping-nova-api", "ping-dashboard")
 SERVICES = ("mariadb", "rabbitmq-server", "keystone", "nova-api", "apache2", "haproxy", "pacemaker", "corosync")
 

@@ -23,7 +23,7 @@ from quorate.lab.history import FAULT, HARNESS_ERROR, OK, HistoryLog, read_histo
 from quorate.lab.workloads.base import LoadProfile, Workload
 from tests.support.lab.release import HAS_MIRRORS
 
-pytestmark = [pytest.mark.usefixtures("exclusive"), pytest.mark.usefixtures("polling")]
+pytestmark = [pytest.mark.stage("harness"), pytest.mark.usefixtures("exclusive"), pytest.mark.usefixtures("polling")]
 # This lab has no NDB. That workload uses the same tables as the one for Galera.
 # The workloads that boot servers need the profile `cloud`.
 ABSENT = {"ping-ndb-sql", *SERVER_WORKLOADS, *(() if HAS_MIRRORS else (MIRRORED,))}

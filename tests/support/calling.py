@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from quorate.lib.ocf.agent import Agent, Context
+from quorate.lib.ocf import Log
+from quorate.lib.ocf.agent import ActionContext, Agent
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Action, Command, Parameter
 from quorate.lib.ocf.dispatch import perform
-from quorate.lib.ocf.log import Log
 from quorate.lib.probes import http
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import OcfError, Rc
@@ -76,8 +76,8 @@ def context(
     depth: int = 0,
     log: Log | None = None,
     node: str = "",
-) -> Context:
-    return Context(
+) -> ActionContext:
+    return ActionContext(
         host,
         log or RecordingLog(),
         instance=instance,

@@ -8,7 +8,7 @@ from typing import Any
 
 from quorate.cib.formats.safe_xml import parse_xml
 from quorate.cib.query.cluster import CibView, read_cib
-from quorate.lab.cluster.clients import Endpoint, Login
+from quorate.lab.cluster.clients import Endpoint, KeystoneLogin
 from quorate.lab.drill import discovery
 from quorate.lab.drill.access import Cloud
 from quorate.lab.drill.cluster import CatalogEndpoint, RealCluster
@@ -57,7 +57,7 @@ def real(cib: str = FOREIGN, *, cloud: bool = True, cmap: str = CMAP) -> tuple[R
     remote.on("crm_mon", status.replace('id="ms_db" role="Started"', 'id="p_db" role="Promoted"'))
     remote.on("rabbitmqctl version", "4.0.5\n").on("mariadb", "3306\tNULL\n")
     cluster = RealCluster(
-        remote, Cloud(Login.named("u", "p", "p"), {"identity": "http://192.0.2.10/v3"}) if cloud else None
+        remote, Cloud(KeystoneLogin.named("u", "p", "p"), {"identity": "http://192.0.2.10/v3"}) if cloud else None
     )
     cluster._catalog = [CatalogEndpoint("compute", "public", "http://192.0.2.11:8774/v2.1")] * cloud
     cluster.foreign_cloud = ""

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.system.host import Result
-from quorate.lib.system.listeners import Listener
+from quorate.lib.system.listeners import ListeningSocket
 from tests.support.declared_state import require_declared
 
 Address = str | tuple[str, int]
@@ -354,7 +354,7 @@ class FakeHost:
         self.uids: dict[str, int] = {}
         self.file_ids: dict[str, str] = {}
         self.nftables: dict[str, bytes] = {}
-        self.listening: dict[int, list[Listener]] = {}
+        self.listening: dict[int, list[ListeningSocket]] = {}
         self._next_pid = 100
 
     @property
@@ -433,7 +433,7 @@ class FakeHost:
     def file_id(self, path: str) -> str:
         return self.file_ids.get(path, "")
 
-    def listeners(self, port: int) -> list[Listener]:
+    def listeners(self, port: int) -> list[ListeningSocket]:
         return self.listening.get(port, [])
 
     def nftables_snapshot(self, table: str) -> bytes:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.agents.galera.agent import Galera
-from quorate.agents.galera.state import WAIT, NodeState
+from quorate.agents.galera.state import WAIT, GaleraState
 from quorate.lib.rc import SUCCESS, Rc
 from tests.support.calling import RecordingLog, run_action
 from tests.support.fake_host import FakeCluster, FakeHost
@@ -88,7 +88,7 @@ class GaleraNode:
 
 def others_wait_at(cluster: FakeCluster, seqno: int) -> None:
     for name in ("n2", "n3"):
-        cluster.write(name, "quorate-galera", NodeState(WAIT, U, seqno).encode())
+        cluster.write(name, "quorate-galera", GaleraState(WAIT, U, seqno).encode())
 
 
 def others_probed(cluster: FakeCluster) -> None:

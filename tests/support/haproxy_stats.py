@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from quorate.lib.probes.haproxy import Server
+from quorate.lib.probes.haproxy import BackendServer
 
 NODES = ("n1", "n2", "n3")
 
 
-def server(backend: str, name: str, status: str = "UP", weight: int = 1, sessions: int = 0) -> Server:
+def server(backend: str, name: str, status: str = "UP", weight: int = 1, sessions: int = 0) -> BackendServer:
     row = {"# pxname": backend, "svname": name, "status": status, "weight": weight, "scur": sessions}
-    return Server({"check_status": "", **{column: str(value) for column, value in row.items()}})
+    return BackendServer({"check_status": "", **{column: str(value) for column, value in row.items()}})

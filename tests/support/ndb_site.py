@@ -24,6 +24,8 @@ class Site:
     def __init__(self) -> None:
         self.cluster = FakeCluster(NAMES)
         self.states = dict.fromkeys((11, 12, 13), "NO_CONTACT")
+        # The start phase that the management nodes report for every data node.
+        self.start_phase = 0
         self.config = "DataMemory=1"
         self.api_slots: list[str] = []
         self.requests: list[bytes] = []
@@ -89,7 +91,8 @@ class Management(FakeSocket):
         if data.startswith(b"get status"):
             lines = ["node status", f"nodes: {len(self._site.states)}"]
             for node, status in self._site.states.items():
-                lines += [f"node.{node}.type: NDB", f"node.{node}.status: {status}", f"node.{node}.startphase: 0"]
+                lines += [f"node.{node}.type: NDB", f"node.{node}.status: {status}"]
+                lines.append(f"node.{node}.startphase: {self._site.start_phase}")
         elif data.startswith(b"show config\nName: HostName"):
             lines = ["show config reply", *self._site.api_slots]
         elif data.startswith(b"show config"):

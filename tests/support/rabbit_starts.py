@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from quorate.agents.rabbitmq.server.membership import Membership
+from quorate.agents.rabbitmq.server.membership import MembershipRecord
 from quorate.agents.rabbitmq.state import (
+    BrokerState,
     Candidate,
-    NodeState,
 )
 from tests.support.fake_host import AMQP_START, FakeCluster
 from tests.support.rabbit_node import RabbitNode, publish_states
@@ -17,8 +17,8 @@ MEMBERSHIP_ATTRIBUTE = "quorate-rabbitmq-membership"
 
 def is_removed(node: RabbitNode, peer: str) -> bool:
     """Return whether the membership record of *node* lists *peer* as removed."""
-    state = NodeState(node.host, "rabbitmq", "/var/lib/rabbitmq")
-    return Membership(node.host, state, PEERS, node.name, f"rabbit@{node.name}").is_removed(peer)
+    state = BrokerState(node.host, "rabbitmq", "/var/lib/rabbitmq")
+    return MembershipRecord(node.host, state, PEERS, node.name, f"rabbit@{node.name}").is_removed(peer)
 
 
 def given_up_state(last_write: float, given_up: frozenset[str] = ABSENT) -> str:

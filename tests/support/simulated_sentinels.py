@@ -11,13 +11,13 @@ from quorate.agents.sentinel.decide import majority
 from quorate.agents.sentinel.decide.reports import (
     READY,
     WHOLE_NODE,
+    EscalationStep,
+    InstanceReport,
     Member,
     NodeReport,
-    Report,
+    ReadinessVerdict,
     Situation,
-    Step,
     Target,
-    Verdict,
 )
 from quorate.agents.sentinel.decide.rule import Window
 
@@ -25,7 +25,9 @@ TICK = 0.25
 QUICK = 0.005
 CLUSTERS = ("galera", "rabbitmq")
 SILENT_AFTER = 1.6
-APIS = {name: Report(name, Verdict(READY), scheme="http") for name in ("keystone", "nova-api", "dashboard")}
+APIS = {
+    name: InstanceReport(name, ReadinessVerdict(READY), scheme="http") for name in ("keystone", "nova-api", "dashboard")
+}
 CURRENT = Confirmation(is_current=True)
 
 Fault = Callable[[str, Target], float | None]
@@ -60,14 +62,14 @@ class Site:
         self.absent: set[str] = set()
         self.deaf: set[tuple[str, str]] = set()
         self.confirmations: dict[tuple[str, str], Confirmation | None] = {}
-        self.verdicts: dict[tuple[str, str], Verdict] = {}
+        self.verdicts: dict[tuple[str, str], ReadinessVerdict] = {}
         self.restrictions: dict[str, str] = {}
         self.pardons: dict[str, frozenset[str]] = {}
         self.eviction_obstacle = ""
         self.started = {(node, service): -1000.0 for node in self.nodes for service in CLUSTERS}
         self.sentinels = {node: Sentinel(majority.Judgement(started_at=-1000.0), Window(scale)) for node in self.nodes}
-        self.events: list[tuple[float, Step, str, str]] = []
-        self._in_force: set[tuple[Step, str, str]] = set()
+        self.events: list[tuple[float, EscalationStep, str, str]] = []
+        self._in_force: set[tuple[EscalationStep, str, str]] = set()
         self.now = -2 * TICK
         self.run(2 * TICK)
 
@@ -83,12 +85,14 @@ class Site:
         bans = ((node, each.judgement.bans_in_force().get(service)) for node, each in self.sentinels.items())
         return {ban.finding.node for node, ban in bans if ban and node not in (ban.finding.node, *self.silent)}
 
-    def first(self, step: Step, node: str, service: str) -> float:
+    def first(self, step: EscalationStep, node: str, service: str) -> float:
         """Return the time at which that step first took effect, or infinity."""
         return min((at for at, *event in self.events if event == [step, node, service]), default=math.inf)
 
-    def steps(self, *kinds: Step) -> set[tuple[Step, str, str]]:
-        return {(step, node, service) for _, step, node, service in self.events if step in (kinds or tuple(Step))}
+    def steps(self, *kinds: EscalationStep) -> set[tuple[EscalationStep, str, str]]:
+        return {
+            (step, node, service) for _, step, node, service in self.events if step in (kinds or tuple(EscalationStep))
+        }
 
     def obstacles(self, node: str = "n1") -> str:
         return "; ".join(finding.obstacle for finding in self.sentinels[node].judgement.due)
@@ -124,11 +128,11 @@ class Site:
             if peer not in (node, *self.silent) and (node, peer) not in self.deaf:
                 sentinel.received[node] = (self.now, self.sentinels[node].own)
 
-    def _instance(self, node: str, service: str) -> Report:
+    def _instance(self, node: str, service: str) -> InstanceReport:
         is_asked = service in self.sentinels[node].judgement.to_confirm
         confirmation = self.confirmations.get((node, service), CURRENT) if is_asked else None
         member = Member(nodes=self.nodes, since=self.started[node, service], confirmation=confirmation)
-        return Report(service, self.verdicts.get((node, service), Verdict(READY)), member=member)
+        return InstanceReport(service, self.verdicts.get((node, service), ReadinessVerdict(READY)), member=member)
 
     def _decide(self, node: str) -> set[str]:
         sentinel = self.sentinels[node]
@@ -166,7 +170,7 @@ class Site:
                 self.started.setdefault((node, service), self.now)
 
     def _record(self, evicted: Collection[str]) -> None:
-        in_force = {(Step.EVICT, node, WHOLE_NODE) for node in evicted}
+        in_force = {(EscalationStep.EVICT, node, WHOLE_NODE) for node in evicted}
         for node, sentinel in self.sentinels.items():
             findings = (penalty.finding for penalty in sentinel.judgement.penalties() if node not in self.silent)
             in_force |= {(each.step, each.node, each.service) for each in findings if each.node != node}

@@ -11,6 +11,7 @@ sys.path.insert(0, __file__.rpartition("/resource.d/")[0] + "/lib")
 
 import quorate
 from quorate.agents.galera.agent import Galera
+from quorate.agents.galera.bootstrap import Bootstrapper
 from quorate.agents.galera.client import Component
 from quorate.lib.ocf.dispatch import run
 from quorate.lib.system import enable_site_packages
@@ -19,8 +20,8 @@ from quorate.lib.system import enable_site_packages
 class SplitBrainGalera(Galera):
     def launch(self) -> None:
         self._launched = True
-        start = self.start_procedure()
-        start.bootstrap(start.position())
+        node = self.starting_node()
+        Bootstrapper(node).bootstrap(node.position())
 
     def _is_minority(self, component: Component) -> bool:
         """Let the start accept its component, and keep the monitors from finding that it has diverged."""

@@ -27,7 +27,7 @@ from quorate.lab.workloads.queue import delete_old_queues
 from tests.support.lab.release import needs_mirrors
 from tests.support.lab.tables import reset_datadir
 
-pytestmark = pytest.mark.usefixtures("polling")
+pytestmark = [pytest.mark.stage("harness"), pytest.mark.usefixtures("polling")]
 
 HERE = Path(__file__).parent
 AGENTS = "/usr/lib/ocf/resource.d/quorate"

@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from quorate.admin.workstation.cluster import File
+from quorate.cib.topology.tls import CA_FILE
 from quorate.lab import layout
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.cluster import cloud
@@ -24,7 +25,7 @@ from tests.support.lab.outcomes import assert_valid
 from tests.support.lab.sandbox import Sandbox
 
 # The first test also creates the lab.
-pytestmark = pytest.mark.timeout(2700)
+pytestmark = [pytest.mark.stage("cloud"), pytest.mark.timeout(2700)]
 
 CREATE = f"openstack server create --wait --image {cloud.IMAGE} --flavor {cloud.FLAVOR} --network {cloud.NETWORK}"
 BROWSER = Path(__file__).with_name("browser.py")
@@ -40,6 +41,7 @@ admin_project_name = admin
 admin_domain_name = Default
 [identity]
 uri_v3 = {url}
+ca_certificates_file = {ca_file}
 region = regionOne
 v3_endpoint_type = public
 [identity-feature-enabled]
@@ -156,7 +158,9 @@ def test_tempest_has_the_same_results_with_a_controller_off(lab: Lab, workstatio
         flavor = connection.get_flavor(cloud.FLAVOR)
     auth = cloud.cloud_settings(lab, admin=True, aliases=True)["auth"]
     workstation.sh("[ -d /tmp/tempest ] || tempest init /tmp/tempest")
-    settings = TEMPEST.format(password=auth["password"], url=auth["auth_url"], image=image.id, flavor=flavor.id)
+    settings = TEMPEST.format(
+        password=auth["password"], url=auth["auth_url"], ca_file=CA_FILE, image=image.id, flavor=flavor.id
+    )
     put(workstation, "/tmp/tempest/etc/tempest.conf", settings)
 
     def run() -> dict[str, str]:

@@ -14,7 +14,7 @@ from quorate.lab.layout import HYPERVISOR
 from tests.support.lab.release import RELEASE
 
 # The first test also creates the lab.
-pytestmark = pytest.mark.timeout(2700)
+pytestmark = [pytest.mark.stage("cloud"), pytest.mark.timeout(2700)]
 
 LONG_AGO = "UTC_TIMESTAMP() - INTERVAL 1 HOUR"
 
@@ -30,6 +30,32 @@ def register_dhcp_agent(lab: Lab, host: str) -> str:
     """
     sql(lab, "n1", statement)
     return agent
+
+
+def test_a_new_network_gets_two_dhcp_agents(lab: Lab) -> None:
+    # Neutron chooses only a host whose Open vSwitch agent reaches the network, so the second host gets a copy of one.
+    columns = "agent_type, `binary`, topic, admin_state_up, configurations, `load`, created_at, started_at"
+    second_switch = f"""
+        INSERT INTO neutron.agents (id, host, heartbeat_timestamp, {columns})
+        SELECT '{uuid.uuid4()}', 'second', UTC_TIMESTAMP() + INTERVAL 1 HOUR, {columns} FROM neutron.agents
+        WHERE host = '{HYPERVISOR}' AND agent_type = 'Open vSwitch agent'
+    """
+    with cloud.connection(lab, admin=True) as admin, ExitStack() as cleanup:
+        network = admin.network.create_network(name="two-dhcp-agents")
+        cleanup.callback(admin.network.delete_network, network)
+        cleanup.callback(
+            sql, lab, "n1", "DELETE FROM neutron.agents WHERE agent_type = 'DHCP agent' OR host = 'second'"
+        )
+        sql(lab, "n1", second_switch)
+        for host in (HYPERVISOR, "second"):
+            register_dhcp_agent(lab, host)
+        admin.network.create_subnet(network_id=network.id, ip_version=4, cidr="10.9.0.0/24")
+
+        def problems() -> list[str]:
+            agents = admin.network.get(f"/networks/{network.id}/dhcp-agents").json()["agents"]
+            return [] if len(agents) == 2 else [f"the network has {len(agents)} DHCP agents"]
+
+        lab.wait_for(problems, 30)
 
 
 @pytest.mark.skipif(RELEASE < 13, reason="this release has no neutron-periodic-workers")

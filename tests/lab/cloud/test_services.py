@@ -20,7 +20,7 @@ from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 from tests.support.lab.agent_actions import maintenance_mode, ocf_tester_command
 
 # The first test also creates the lab.
-pytestmark = pytest.mark.timeout(2700)
+pytestmark = [pytest.mark.stage("cloud"), pytest.mark.timeout(2700)]
 
 ADDED = [each for each in SERVICES if each not in BASE_SERVICES]
 DAEMONS = [each for each in ADDED if issubclass(registry.load(each.name), RpcService)]

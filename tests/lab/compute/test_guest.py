@@ -18,7 +18,10 @@ from tests.support.lab.guest import NVME, PHYSICAL_FUNCTION, TOTAL_VFS, Guest, b
 from tests.support.lab.hypervisor import ADDRESS_ECHO, add_linux_bridge, request_metadata
 from tests.support.lab.sandbox import Sandbox
 
-pytestmark = pytest.mark.skipif(platform.machine() != "x86_64", reason="the guest runs the host's x86 programs")
+pytestmark = [
+    pytest.mark.stage("compute"),
+    pytest.mark.skipif(platform.machine() != "x86_64", reason="the guest runs the host's x86 programs"),
+]
 
 AGENT = "sriov-vfs"
 DEVICE = f"/sys/bus/pci/devices/{PHYSICAL_FUNCTION}"

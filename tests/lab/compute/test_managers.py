@@ -7,6 +7,8 @@ import shlex
 from pathlib import Path
 from typing import NamedTuple
 
+import pytest
+
 from quorate.admin.workstation.nodeconfig.output import render_to
 from quorate.cib.generate.xml import render_configuration
 from quorate.cib.topology.build import build
@@ -14,6 +16,8 @@ from quorate.cib.topology.reader import parse_topology
 from tests.support.lab import hypervisor as network
 from tests.support.lab.hypervisor import FAST_MAC, GATEWAY_MAC, STORAGE, eventually, flows, link_to, request_metadata
 from tests.support.lab.sandbox import Sandbox
+
+pytestmark = pytest.mark.stage("compute")
 
 CLUSTER = """
 nodes: [{name: control, address: 10.9.0.1}]

@@ -4,9 +4,13 @@ from __future__ import annotations
 
 from functools import partial
 
+import pytest
+
 from quorate.lib.rc import DEGRADED, ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS
 from tests.support.lab.hypervisor import ADDRESS_ECHO, add_linux_bridge, eventually, request_metadata
 from tests.support.lab.sandbox import Sandbox
+
+pytestmark = pytest.mark.stage("compute")
 
 AGENT = "metadata-redirect"
 NOVA = """

@@ -11,6 +11,8 @@ from tests.support.lab import hypervisor as network
 from tests.support.lab.hypervisor import GATEWAY_MAC, OTHER, STEERING, STORAGE, STORAGE_V6, eventually, flows, link_to
 from tests.support.lab.sandbox import Sandbox
 
+pytestmark = pytest.mark.stage("compute")
+
 AGENT = "ovs-redirect"
 TO_STORAGE = f"ip,dl_dst={GATEWAY_MAC},nw_dst={STORAGE}"
 # Echo a byte on one connection with the fast link up, down, and up again.

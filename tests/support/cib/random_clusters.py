@@ -6,7 +6,7 @@ import random
 from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
-from quorate.cib.prove.cases import FailedStart, Failure, NodeLoss
+from quorate.cib.prove.cases import FailedStart, MonitorFailure, NodeLoss
 
 
 class Instance(NamedTuple):
@@ -46,7 +46,7 @@ def configuration(seed: int, nodes: Sequence[str]) -> str:
     return "".join(f"{line}\n" for line in lines)
 
 
-def fault(seed: int, active: Collection[Instance]) -> NodeLoss | Failure | FailedStart:
+def fault(seed: int, active: Collection[Instance]) -> NodeLoss | MonitorFailure | FailedStart:
     """Choose a fault that hits one of the *active* instances."""
     rng = random.Random(seed)
     kind = FAULTS[seed % len(FAULTS)]
@@ -58,7 +58,7 @@ def fault(seed: int, active: Collection[Instance]) -> NodeLoss | Failure | Faile
     name, node, is_promoted = rng.choice(sorted(candidates.get(kind) or active))
     if kind == "loss":
         return NodeLoss((node,))
-    event = FailedStart if kind == "failed start" and dummies else Failure
+    event = FailedStart if kind == "failed start" and dummies else MonitorFailure
     return event(name, node, _PROMOTED_MONITOR_MS if is_promoted else _MONITOR_MS)
 
 

@@ -32,6 +32,7 @@ from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.cib.canonical.normalize import CanonicalConfig, configuration, normalize
 from quorate.cib.plan import push, update_resources
 from quorate.cib.topology.model import Topology
+from quorate.cib.topology.tls import CA_FILE
 from quorate.cli import deploy
 from quorate.cli.main import main
 from quorate.lib.cluster import crm_mon
@@ -91,8 +92,8 @@ _write_all_nodes = site_output._write_nodes
 
 
 def _write_nodes(root: Path, rendered: Rendered) -> None:
-    """Write only the one rendered file that a later command reads."""
-    files = [file for file in rendered.files.get("n1", ()) if file.path == COROSYNC]
+    """Write only the rendered files that a later command reads."""
+    files = [file for file in rendered.files.get("n1", ()) if file.path in (COROSYNC, CA_FILE)]
     _write_all_nodes(root, replace(rendered, files={"n1": files}))
 
 
@@ -142,7 +143,7 @@ class Workstation:
 
     def snapshot(self) -> Snapshot:
         # Nothing reads the other rendered files, and copying them would take most of the tests' time.
-        patterns = ("*", "*secrets/**/*", "nodes/.gitignore", "nodes/n1/files/etc/corosync/corosync.conf")
+        patterns = ("*", "*secrets/**/*", "nodes/.gitignore", f"nodes/n1/files{COROSYNC}", f"nodes/n1/files{CA_FILE}")
         paths = [path for pattern in patterns for path in self.site.glob(pattern) if path.is_file()]
         files = {str(path.relative_to(self.site)): path.read_bytes() for path in paths}
         return Snapshot(copy.deepcopy(self.machines.state), files)

@@ -8,7 +8,7 @@ import time
 
 from quorate.lab.cluster import health
 from quorate.lab.docker.lab import Lab
-from quorate.lab.faults.incidents import Incident
+from quorate.lab.faults.incidents import ScriptedIncident
 from quorate.lib.errors import Failed
 
 COPIES = ("find", "/var/lib", "-maxdepth", "3", "-name", "*.set-aside-*", "-prune")
@@ -47,7 +47,7 @@ def restore_galera(lab: Lab) -> None:
             remove_copies(lab, node)
 
 
-def assert_rejoins(lab: Lab, fault: Incident, timeout: float = 150) -> None:
+def assert_rejoins(lab: Lab, fault: ScriptedIncident, timeout: float = 150) -> None:
     """Inject *fault*, run the rebuild command if an exit reason names it, and print how long the recovery took.
 
     The service must not restart on any other node.

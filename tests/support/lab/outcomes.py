@@ -17,7 +17,7 @@ def print_verdicts(outcome: Outcome) -> None:
 def assert_valid(outcome: Outcome) -> None:
     """Assert that every verdict is valid. A known failure ends the test as xfailed, so call this last.
 
-    It excuses only the clients' availability. The checks of the data and the audits must still be valid.
+    A known failure exempts only the clients' availability. The data checks and the audits must still be valid.
     """
     assert outcome.error == "", outcome.error
     failed = {each.checker: (each.message, each.offending) for each in outcome.verdicts if each.value != VALID}

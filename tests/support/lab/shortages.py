@@ -33,7 +33,7 @@ def healthy_report(lab: Lab) -> Report:
 
 def announced(lab: Lab) -> set[Kind]:
     """Return what an otherwise healthy *lab* warns of."""
-    return {shortage.kind for shortage in healthy_report(lab).shortages}
+    return {warning.kind for warning in healthy_report(lab).shortages}
 
 
 def assert_ndb_warns_before_a_write_fails(lab: Lab) -> None:

@@ -1,1 +1,0 @@
-"""The test record: which parts of ``make test-all`` and ``make soak`` have passed, and on which code."""
