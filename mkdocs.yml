@@ -67,7 +67,7 @@ nav:
       - results/comparison.md
       - results/scale.md
       - results/commands.md
-      - results/tests.md
+      - results/gate.md
   - Explanation:
       - architecture.md
       - guides/health.md
