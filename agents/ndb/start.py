@@ -74,7 +74,7 @@ class DataNodeStart:
         self._publish_position()
         last_logged = ""
         last_progress_at = clock.monotonic()
-        while True:
+        for _ in self._deadline.polls(POLL_INTERVAL):
             states = self._read_states()
             decision = self._decide(states)
             obstacle = self._find_obstacle(decision, states)
@@ -104,8 +104,8 @@ class DataNodeStart:
                     return
                 last_progress_at = clock.monotonic()
             if self._deadline.remaining() < 2 * POLL_INTERVAL:
-                raise self._recovery.timeout_error(decision, self._deadline.length)
-            clock.sleep(POLL_INTERVAL)
+                break
+        raise self._recovery.timeout_error(decision, self._deadline.length)
 
     # --- election
 

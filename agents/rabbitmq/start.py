@@ -72,7 +72,7 @@ class BrokerStart:
         coordinator.enter_election()
         last_logged = ""
         last_progress_at = clock.monotonic()
-        while True:
+        for _ in self._deadline.polls(POLL_INTERVAL):
             states = coordinator.poll()
             if self._data.has_database() and all(states.get(node) == FRESH for node in self._others):
                 # There is no cluster left to join, and this database is the only one.
@@ -98,8 +98,8 @@ class BrokerStart:
                     self._data.sync_feature_flags(self._state.feature_flags)
                 return decision.action
             if self._deadline.remaining() < 2 * POLL_INTERVAL:
-                raise OcfError(ERR_GENERIC, f"Start timed out after {self._deadline.length:.0f} s: {decision.reason}")
-            clock.sleep(POLL_INTERVAL)
+                break
+        raise OcfError(ERR_GENERIC, f"Start timed out after {self._deadline.length:.0f} s: {decision.reason}")
 
     def _carry_out(self, decision: BootDecision) -> bool:
         """Boot the broker as decided. Return False if the election has to be repeated."""

@@ -63,16 +63,19 @@ def _wait(broker: Broker, timeout: float) -> None:
     deadline = Deadline(broker.host.clock, timeout)
     control = broker.control(deadline)
     last_logged = ""
-    while reason := _reason_to_wait(broker, control):
+    for _ in deadline.polls(POLL_INTERVAL):
+        reason = _reason_to_wait(broker, control)
+        if not reason:
+            if last_logged:
+                waited = timeout - deadline.remaining()
+                broker.log.info(f"stop: waited {waited:.0f} s, no queue depends on this broker now")
+            return
         if reason != last_logged:
             broker.log.info(f"stop: waiting up to {timeout:.0f} s: {reason}")
             last_logged = reason
         if deadline.remaining() <= 2 * POLL_INTERVAL:
-            broker.log.warning(f"stop: waited {timeout:.0f} s for replicas, stopping anyway: {reason}")
-            return
-        broker.host.clock.sleep(POLL_INTERVAL)
-    if last_logged:
-        broker.log.info(f"stop: waited {timeout - deadline.remaining():.0f} s, no queue depends on this broker now")
+            break
+    broker.log.warning(f"stop: waited {timeout:.0f} s for replicas, stopping anyway: {reason}")
 
 
 def _reason_to_wait(broker: Broker, control: Control) -> str:

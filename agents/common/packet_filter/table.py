@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 
 from quorate.agents.common.filter_record import FILTER_RECORD, TABLE, Record
@@ -196,12 +196,12 @@ class FilterTable:
             record = PidRecord.decode(self._files.read(FILTER_HOLDER.path()))
             if record and read_recorded_process(self._host, record):
                 self._host.kill(record.pid, SIGKILL)
-        self._wait_until(lambda: not self._is_held(), f"another process owns the table {TABLE.strip()}")
+        self._wait_for_table(is_held=False, failure=f"another process owns the table {TABLE.strip()}")
 
     def _start_holder(self) -> None:
         if systemd.is_booted(self._host):
             systemd.Unit(self._host, UNIT).control(self._deadline, "start")
-            self._wait_until(self._is_held, f"see 'journalctl -u {UNIT}'")
+            self._wait_for_table(is_held=True, failure=f"see 'journalctl -u {UNIT}'")
             # The unit is never disabled again, because it does nothing at boot if no rules are saved.
             enable = ["systemctl", "enable", "--no-reload", f"{UNIT}.service"]
             self._host.run(enable, timeout=self._deadline.at_most(HOLDER_TIMEOUT))
@@ -212,11 +212,11 @@ class FilterTable:
         pid = self._host.spawn(argv, user="root", env={}, log=log, cwd="/")
         process = read_process(self._host, pid)
         self._files.write(FILTER_HOLDER.path(), PidRecord(pid, process.start if process else 0).encode())
-        self._wait_until(self._is_held, f"see {log}")
+        self._wait_for_table(is_held=True, failure=f"see {log}")
 
-    def _wait_until(self, condition: Callable[[], bool], failure: str) -> None:
+    def _wait_for_table(self, *, is_held: bool, failure: str) -> None:
         for _ in self._deadline.within(HOLDER_TIMEOUT).polls(POLL_INTERVAL):
-            if condition():
+            if self._is_held() == is_held:
                 return
         raise OcfError(ERR_GENERIC, failure)
 
