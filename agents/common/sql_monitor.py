@@ -96,13 +96,14 @@ class SqlMonitor:
 
         A start only warns, because socket authentication may still work.
         """
-        from quorate.lib.ocf.advice import advise_if_readable, tolerate_at_start
+        from quorate.lib.ocf.advice import ToleratedAtStart, advise_if_readable
 
         if problem := load_pymysql():
             context.advise("Without PyMySQL, writes are not verified", problem)
         advise_if_readable(context, self._path)
         advise_if_readable(context, self._readiness_file)
-        tolerate_at_start(context, self._credentials)
+        with ToleratedAtStart(context):
+            self._credentials()
         if context.action == "start":
             return
         try:

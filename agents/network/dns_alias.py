@@ -189,15 +189,17 @@ class DnsAlias(Agent):
 
     def validate(self) -> None:
         from quorate.agents.network import nsupdate
-        from quorate.lib.ocf.advice import advise_if_readable, tolerate_at_start
+        from quorate.lib.ocf.advice import ToleratedAtStart, advise_if_readable
 
         alias = Alias(self.params)
         key_file = self.params.text("key_file")
         advise_if_readable(self.context, key_file)
         # A missing nsupdate or an unusable key does not prevent the start. The instance recovers by itself once the
         # problem is corrected.
-        tolerate_at_start(self.context, lambda: nsupdate.require_installed(self.host))
-        tolerate_at_start(self.context, lambda: nsupdate.read_key(self.host, key_file))
+        with ToleratedAtStart(self.context):
+            nsupdate.require_installed(self.host)
+        with ToleratedAtStart(self.context):
+            nsupdate.read_key(self.host, key_file)
         if self.context.node and self.context.node not in alias.owners.values():
             raise OcfError(ERR_ARGS, f"Parameter addresses has no address for this node, {self.context.node}")
 

@@ -111,12 +111,13 @@ class ApiService(HttpService):
 
     def validate(self) -> None:
         from quorate.agents.openstack import oslo_service
-        from quorate.lib.ocf.advice import tolerate_at_start
+        from quorate.lib.ocf.advice import ToleratedAtStart
 
         self.validate_declaration()
         # An Apache site for this API only causes a warning, because that Apache may not be running. If it is running,
         # the start fails because the port is in use.
-        tolerate_at_start(self.context, self._require_no_apache_site)
+        with ToleratedAtStart(self.context):
+            self._require_no_apache_site()
         self.validate_server()
         oslo_service.validate_config(self.context, self.params, is_passed=not self.runs_unit_command())
 

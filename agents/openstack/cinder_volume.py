@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.agents.openstack.rpc import RpcService
-from quorate.lib.ocf.advice import tolerate_at_start
+from quorate.lib.ocf.advice import ToleratedAtStart
 from quorate.lib.rc import ERR_ARGS, OcfError
 
 TYPE_CHECKING = False
@@ -31,7 +31,8 @@ class CinderVolume(RpcService):
         return [f"{self.topic}.{host or self.rpc_host(options)}@{name}" for name, host in _backends(options).items()]
 
     def validate_service(self) -> None:
-        tolerate_at_start(self.context, self._require_movable_backends)
+        with ToleratedAtStart(self.context):
+            self._require_movable_backends()
 
     def _require_movable_backends(self) -> None:
         options = self.options()

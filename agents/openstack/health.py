@@ -91,11 +91,12 @@ class HealthCheck:
 
     def validate(self) -> None:
         """Raise OcfError(ERR_ARGS) for an invalid parameter. A start needs only ``bind``, which the server uses."""
-        from quorate.lib.ocf.advice import tolerate_at_start
+        from quorate.lib.ocf.advice import ToleratedAtStart
 
         if problem := self._malformed().get("bind"):
             raise OcfError(ERR_ARGS, problem)
-        tolerate_at_start(self._processes.context, self._require_valid_request)
+        with ToleratedAtStart(self._processes.context):
+            self._require_valid_request()
 
     def _require_valid_request(self) -> None:
         given = self._params.given

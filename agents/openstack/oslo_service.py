@@ -47,14 +47,15 @@ def validate_config(context: ActionContext, params: Params, *, is_passed: bool) 
 
     is_passed: The agent chooses the command. Otherwise the unit may read another file, so a start does not need it.
     """
-    from quorate.lib.ocf.advice import advise_if_readable, tolerate_at_start
+    from quorate.lib.ocf.advice import ToleratedAtStart, advise_if_readable
     from quorate.lib.system.secret_file import OTHERS_WRITE, require_write_protected
 
     files = context.host.files
     if is_passed:
         params.require_files(files, "config")
     else:
-        tolerate_at_start(context, lambda: params.require_files(files, "config"))
+        with ToleratedAtStart(context):
+            params.require_files(files, "config")
     # Allow write access for the file's group, because Debian's neutron.conf is writable by the service's group.
     require_write_protected(context.host, params.text("config"), "config", OTHERS_WRITE)
     advise_if_readable(context, params.text("config"))

@@ -158,7 +158,7 @@ class RpcService(StatelessService):
 
     def validate(self) -> None:
         from quorate.agents.openstack import oslo_service
-        from quorate.lib.ocf.advice import tolerate_at_start
+        from quorate.lib.ocf.advice import ToleratedAtStart
 
         self.validate_declaration()
         if self.replaces_unit_command():
@@ -167,7 +167,8 @@ class RpcService(StatelessService):
         oslo_service.validate_config(self.context, self.params, is_passed=not self.runs_unit_command())
         # An unusable transport_url only causes a warning, because the daemon may use another transport or another
         # configuration file. The monitor then cannot ping the daemon.
-        tolerate_at_start(self.context, self._require_transport)
+        with ToleratedAtStart(self.context):
+            self._require_transport()
         self.validate_service()
 
     def _require_transport(self) -> None:

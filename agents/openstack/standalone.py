@@ -6,7 +6,7 @@ from quorate.agents.openstack import oslo_config
 from quorate.agents.openstack.endpoint import Endpoint
 from quorate.agents.openstack.oslo_service import binary_command
 from quorate.agents.openstack.server import ApplicationServer
-from quorate.lib.ocf.advice import tolerate_at_start
+from quorate.lib.ocf.advice import ToleratedAtStart
 from quorate.lib.rc import ERR_ARGS, OcfError
 from quorate.lib.system.addresses import ANY_IPV4, covers, numeric, with_port
 
@@ -52,7 +52,8 @@ class Standalone(ApplicationServer):
             self._require_program(self.params.text("binary"))
         # A problem with the listening address only causes a warning, because the unit, or a file that the agent does
         # not read, may set the address.
-        tolerate_at_start(self.context, self._validate_address)
+        with ToleratedAtStart(self.context):
+            self._validate_address()
 
     def _validate_address(self) -> None:
         if self.application.listen_options is None:

@@ -12,7 +12,7 @@ from functools import cached_property
 from quorate.agents.openstack.endpoint import Endpoint
 from quorate.agents.openstack.oslo_service import service_command
 from quorate.agents.openstack.server import ApplicationServer
-from quorate.lib.ocf.advice import tolerate_at_start
+from quorate.lib.ocf.advice import ToleratedAtStart
 from quorate.lib.ocf.declare import Command
 from quorate.lib.rc import ERR_ARGS, ERR_GENERIC, ERR_INSTALLED, OcfError
 from quorate.lib.system.addresses import ANY_IPV4, split_port, with_port
@@ -57,7 +57,8 @@ class Uwsgi(ApplicationServer):
             self.params.require_files(self.host.files, "ini")
         # A missing HTTP socket only causes a warning, because the socket may be set in a file that the ini file
         # includes.
-        tolerate_at_start(self.context, self._validate_socket)
+        with ToleratedAtStart(self.context):
+            self._validate_socket()
 
     def _validate_socket(self) -> None:
         if not self._sockets(self._argv):

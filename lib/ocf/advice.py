@@ -11,22 +11,28 @@ from quorate.lib.rc import OcfError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from quorate.lib.ocf.agent import ActionContext
 
 
-def tolerate_at_start(context: ActionContext, check: Callable[[], object]) -> None:
-    """Run *check*. Its OcfError still fails ``validate-all``, but becomes advice during a start.
+# This is a class because a depth-0 monitor must not import contextlib.
+class ToleratedAtStart:
+    """A ``with`` block whose OcfError still fails ``validate-all``, but becomes advice during a start.
 
     This is for a mistake with which the service may still work. The start's health check shows whether it does.
     """
-    try:
-        check()
-    except OcfError as error:
-        if context.action != "start":
-            raise
+
+    def __init__(self, context: ActionContext) -> None:
+        self._context = context
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> bool:
+        context = self._context
+        if not isinstance(error, OcfError) or context.action != "start":
+            return False
         context.advise(error.reason, f"correct the parameters or the configuration of {context.instance}")
+        return True
 
 
 def advise_if_readable(context: ActionContext, path: str) -> None:

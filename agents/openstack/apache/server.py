@@ -14,7 +14,7 @@ from quorate.agents.openstack.endpoint import Endpoint
 from quorate.agents.openstack.health import HealthCheck, bound_addresses, fetch
 from quorate.agents.openstack.parameters import APACHE_BINARY, APACHE_LOG
 from quorate.agents.openstack.server import ApplicationServer
-from quorate.lib.ocf.advice import tolerate_at_start
+from quorate.lib.ocf.advice import ToleratedAtStart
 from quorate.lib.ocf.daemon import POLL_INTERVAL
 from quorate.lib.ocf.declare import Command
 from quorate.lib.ocf.termination import terminate
@@ -146,7 +146,8 @@ class Apache(ApplicationServer):
         # the other applications.
         if all(port != endpoint.port for _, port in self._config.listens):
             raise OcfError(ERR_ARGS, f"Apache has no Listen directive for port {endpoint.port} (parameter port)")
-        tolerate_at_start(self.context, lambda: self._validate_modules(endpoint.port))
+        with ToleratedAtStart(self.context):
+            self._validate_modules(endpoint.port)
         if self._is_shared():
             self._advise_on_sharing()
 
