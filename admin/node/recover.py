@@ -13,7 +13,6 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import partial
 from typing import TYPE_CHECKING
 from xml.etree.ElementTree import Element
 
@@ -451,11 +450,10 @@ def _remove_data(agent: Clustered, target: str) -> None:
     host = agent.host
     resource = agent.context.instance
     replica = _replica(agent)
-    block_starts = partial(rebuild.block_starts, host, resource, target)
     if target:
-        rebuild.set_aside(host, replica, target, MOVE_TIMEOUT, block_starts)
+        rebuild.set_aside(host, resource, replica, target, MOVE_TIMEOUT)
     else:
-        block_starts()
+        rebuild.block_starts(host, resource, target)
         rebuild.delete(host, replica, MOVE_TIMEOUT)
     _renew_deadline(agent)
     agent.forget_data()

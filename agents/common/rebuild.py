@@ -10,7 +10,7 @@ Invariants:
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -181,11 +181,11 @@ def require_free_space(host: Host, replica: Replica, target: str) -> None:
         )
 
 
-def set_aside(host: Host, replica: Replica, target: str, timeout: float, before_removal: Callable[[], None]) -> None:
+def set_aside(host: Host, resource: str, replica: Replica, target: str, timeout: float) -> None:
     """Move the data into the new directory *target*, durably. Each step may take *timeout* seconds.
 
-    The data is unchanged until *before_removal* is called. Across file systems, the whole copy is on disk by then.
-    Until it is, the directory is named ``TARGET.incomplete``, so that an interrupted copy can be recognized.
+    Starts of *resource* are blocked just before the data changes. Across file systems, the whole copy is on disk by
+    then. Until it is, the directory is named ``TARGET.incomplete``, so that an interrupted copy can be recognized.
     Raises OcfError or OSError.
     """
     if not replica.paths:
@@ -194,7 +194,7 @@ def set_aside(host: Host, replica: Replica, target: str, timeout: float, before_
     if _is_one_file_system(host, _directory(target), *sources):
         host.files.make_dir(target, 0o700, replica.user)
         _require(host, replica, ["sync", "--", target], timeout)
-        before_removal()
+        block_starts(host, resource, target)
         _require(host, replica, ["mv", "-n", "-t", target, "--", *replica.paths], timeout)
         _require(host, replica, ["sync", "--", target, *sources], timeout)
     else:
@@ -207,7 +207,7 @@ def set_aside(host: Host, replica: Replica, target: str, timeout: float, before_
             advice = f"The data is unchanged. Delete the incomplete copy {copy}"
             raise OcfError(ERR_GENERIC, f"{error.reason}. {advice}") from None
         host.files.rename(copy, target)
-        before_removal()
+        block_starts(host, resource, target)
         delete(host, replica, timeout)
 
 

@@ -6,8 +6,6 @@ The design follows ``pt-heartbeat``.
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from quorate.agents.common.sql_monitor import REPAIR, read_account
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.readiness import Unverified
@@ -75,12 +73,13 @@ def commit_write(agent: Daemon, evidence: str, deadline: Deadline) -> str:
     return rows[0][-1] if rows else ""
 
 
-def explain_wait(agent: Daemon, error: WriteWaits, find_cause: Callable[[str, Deadline], str]) -> OcfError:
-    """Return the DEGRADED result for *error*. *find_cause* asks the server about a write to a table."""
-    try:
-        cause = find_cause(TABLE, Deadline(agent.host.clock, DIAGNOSIS_TIMEOUT))
-    except HealthCheckError as failure:
-        cause = f"{error.detail}, and the server did not say why: {failure.detail}"
+def explain_wait(agent: Daemon, error: WriteWaits, cause: str | HealthCheckError) -> OcfError:
+    """Return the DEGRADED result for *error*.
+
+    *cause* is what blocks the write, "" if the server shows nothing, or the error of the query for the cause.
+    """
+    if isinstance(cause, HealthCheckError):
+        cause = f"{error.detail}, and the server did not say why: {cause.detail}"
     return OcfError(DEGRADED, with_disk_state(agent, cause or f"{error.detail}, and no blocking session was found"))
 
 

@@ -14,7 +14,7 @@ from quorate.lib.rc import ERR_GENERIC, ERR_INSTALLED, OcfError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
+    from collections.abc import Iterable, Iterator
 
 REQUEST = "ip daddr 169.254.169.254 tcp dport 80"
 FAMILIES = ("bridge", "ip")
@@ -98,8 +98,8 @@ class MetadataRedirect(HostSetting):
         The rules for such a kernel list the bridge's ports, so they apply to a new instance only after the next
         monitor.
         """
-        yield self._script(lambda bridge: f'meta ibrname "{bridge}"')
-        yield self._script(self._match_ports)
+        yield self._script(by_ports=False)
+        yield self._script(by_ports=True)
 
     def _match_ports(self, bridge: str) -> str:
         ports = sorted(self.host.files.listdir(f"{_INTERFACES}/{bridge}/brif"))
@@ -107,7 +107,7 @@ class MetadataRedirect(HostSetting):
         names = ", ".join(f'"{name}"' for name in (bridge, *ports) if not name.strip(values.NAME_CHARACTERS))
         return f"iifname {{ {names} }}"
 
-    def _script(self, match: Callable[[str], str]) -> str:
+    def _script(self, *, by_ports: bool) -> str:
         """Return the transaction that replaces both tables. Bridges that do not exist are left out."""
         address = self.value("address")
         port = self.params.number("port")
@@ -118,9 +118,10 @@ class MetadataRedirect(HostSetting):
         lines.append(f"add chain {nat} {{ type nat hook prerouting priority dstnat; }}")
         for name in self.values("bridges"):
             if mac := self._mac_address(name):
+                match = self._match_ports(name) if by_ports else f'meta ibrname "{name}"'
                 # Address the frame to this host, as `ebtables -j redirect` does. The IP stack drops a frame that still
                 # has the packet type `other`.
-                lines.append(f"add rule {bridge} {match(name)} {REQUEST} meta pkttype set host ether daddr set {mac}")
+                lines.append(f"add rule {bridge} {match} {REQUEST} meta pkttype set host ether daddr set {mac}")
                 lines.append(f'add rule {nat} iifname "{name}" {REQUEST} {translation}')
         return self._delete_tables() + "\n".join(lines) + "\n"
 

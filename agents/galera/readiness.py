@@ -3,7 +3,15 @@
 from __future__ import annotations
 
 from quorate.agents.common.clustered import Diverged
-from quorate.agents.common.sql_readiness import WriteWaits, commit_write, disk_problem, explain_wait, with_disk_state
+from quorate.agents.common.sql_readiness import (
+    DIAGNOSIS_TIMEOUT,
+    TABLE,
+    WriteWaits,
+    commit_write,
+    disk_problem,
+    explain_wait,
+    with_disk_state,
+)
 from quorate.agents.common.sql_waits import Waits
 from quorate.agents.common.state import parse_integer
 from quorate.agents.galera.client import Component, GaleraClient, NotServing, ReplicationOff
@@ -47,7 +55,7 @@ class GaleraReadiness:
             if error.timed_out and self._agent.context.action != "monitor":
                 self._require_working_disk()
             if isinstance(error, WriteWaits):
-                raise explain_wait(self._agent, error, self._find_cause) from None
+                raise explain_wait(self._agent, error, self._find_cause()) from None
             raise
         if replicated <= component.replicated:
             raise OcfError(DEGRADED, "A test write was committed, but not replicated")
@@ -62,8 +70,13 @@ class GaleraReadiness:
                 raise OcfError(DEGRADED, disk_state) from None
             raise
 
-    def _find_cause(self, table: str, deadline: Deadline) -> str:
-        cause = self._waits.of_write(table, deadline)
+    def _find_cause(self) -> str | HealthCheckError:
+        """Ask the server what blocks the test write. See :func:`explain_wait` for the result."""
+        deadline = Deadline(self._agent.host.clock, DIAGNOSIS_TIMEOUT)
+        try:
+            cause = self._waits.of_write(TABLE, deadline)
+        except HealthCheckError as failure:
+            return failure
         try:
             status = self._client.variables(FLOW_CONTROL, deadline)
         except HealthCheckError:

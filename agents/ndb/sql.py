@@ -268,7 +268,7 @@ class NdbSql(NdbNode):
         from quorate.lib.ocf.readiness import require_module
 
         require_module(self.readiness_module())
-        from quorate.agents.common.sql_readiness import WriteWaits, commit_write, explain_wait
+        from quorate.agents.common.sql_readiness import DIAGNOSIS_TIMEOUT, TABLE, WriteWaits, commit_write, explain_wait
 
         try:
             self._require_data_nodes(SqlMonitor(self.host, self.params), deadline)
@@ -276,7 +276,12 @@ class NdbSql(NdbNode):
         except NoDataNodes as error:
             raise OcfError(DEGRADED, error.detail) from None
         except WriteWaits as error:
-            raise explain_wait(self, error, self._waits().of_write) from None
+            waits = self._waits()
+            try:
+                cause = waits.of_write(TABLE, Deadline(self.host.clock, DIAGNOSIS_TIMEOUT))
+            except HealthCheckError as failure:
+                raise explain_wait(self, error, failure) from None
+            raise explain_wait(self, error, cause) from None
         if epoch in ("", "0"):
             raise OcfError(DEGRADED, "A test write did not reach the data nodes: its table must have ENGINE=NDB")
 

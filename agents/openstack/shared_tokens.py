@@ -3,31 +3,19 @@
 from __future__ import annotations
 
 import ssl
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 from weakref import WeakSet
 
 from quorate.lib.probes.tls import client_context
 
 if TYPE_CHECKING:
+    from quorate.agents.openstack.service_token import ServiceToken
     from quorate.lib.system.host import Host
 
-
-class TokenHolder(Protocol):
-    """The owner of a shared token, such as :class:`.service_token.ServiceToken`."""
-
-    host: Host
-
-    def fresh(self) -> str:
-        """Return the token without a login, or "" if it is not fresh."""
-
-    def ca_file(self) -> str:
-        """Return the file that verifies Keystone, or "" for the system's CAs."""
+_IN_USE: WeakSet[ServiceToken] = WeakSet()
 
 
-_IN_USE: WeakSet[TokenHolder] = WeakSet()
-
-
-def register(holder: TokenHolder) -> None:
+def register(holder: ServiceToken) -> None:
     """Share the token of *holder* for as long as that object exists."""
     _IN_USE.add(holder)
 

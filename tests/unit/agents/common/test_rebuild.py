@@ -37,22 +37,31 @@ def directory(request: pytest.FixtureRequest) -> Iterator[str]:
         yield "" if request.param == "beside it" else other
 
 
+@pytest.fixture
+def local_marker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(rebuild.REBUILDING, "pattern", f"{tmp_path}/state/{{id}}.rebuilding")
+
+
 @pytest.mark.root
+@pytest.mark.usefixtures("local_marker")
 def test_the_old_data_is_complete_in_its_new_place(replica: rebuild.Replica, directory: str) -> None:
     target = rebuild.destination(RealHost(), replica, directory)
-    rebuild.set_aside(RealHost(), replica, target, 30, lambda: None)
+    rebuild.set_aside(RealHost(), "db", replica, target, 30)
+    assert rebuild.interrupted_targets(RealHost(), "db") == [target]
     assert os.listdir(replica.prefix) == []
     assert [Path(target, name).read_text() for name in ("shop/orders", "-log")] == ["rows", "redo"]
     assert rebuild.destination(RealHost(), replica, directory) != target
 
 
 @pytest.mark.root
+@pytest.mark.usefixtures("local_marker")
 def test_a_failed_copy_removes_nothing(replica: rebuild.Replica) -> None:
     message = "cp failed .* Delete the incomplete copy /dev/shm/.*/copy.incomplete"
     with tempfile.TemporaryDirectory(dir="/dev/shm") as other, pytest.raises(OcfError, match=message):
         rebuild.set_aside(
-            RealHost(), replica._replace(paths=[*replica.paths, "/missing"]), f"{other}/copy", 30, pytest.fail
+            RealHost(), "db", replica._replace(paths=[*replica.paths, "/missing"]), f"{other}/copy", 30
         )
+    assert rebuild.interrupted_targets(RealHost(), "db") == []
     assert Path(replica.prefix, "shop/orders").read_text() == "rows"
 
 
