@@ -99,7 +99,7 @@ class Sentinel:
         self._scheduler = CheckScheduler(host.clock, self._post_check)
         self._instances = Instances(host, log, load=load, cluster=self._cluster)
         self._traffic = TrafficLoop(host, log, instances=self._instances, cluster=self._cluster, options=options)
-        self._aliases = AliasChecks(host, log, self._cluster, lambda: self._instances.configuration.settings.aliases)
+        self._aliases = AliasChecks(host, log, self._cluster)
         self._capacity = Capacity(host, log, load)
         self._reporter = Reporter(
             self._cluster,
@@ -164,7 +164,9 @@ class Sentinel:
         signal.set_wakeup_fd(self._wake_write, warn_on_full_buffer=False)
         self._reporter.start()
         self._scheduler.start()
-        threading.Thread(target=self._aliases.run, name="aliases", daemon=True).start()
+        threading.Thread(
+            target=self._aliases.run, args=(self._instances.configuration,), name="aliases", daemon=True
+        ).start()
         if self._has_peers:
             self._traffic.lost_nodes.start()
         clock = self._host.clock

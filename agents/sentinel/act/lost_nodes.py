@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from xml.etree import ElementTree
 
 from quorate.agents.sentinel.act import aliases
@@ -83,13 +83,13 @@ class LostNodeHandler:
 
     def _run(self) -> None:
         while True:
-            self.follow(corosync_views)
+            self.follow(corosync_views())
             time.sleep(RETRY_INTERVAL)
 
-    def follow(self, views: Callable[[], Iterator[MembershipView]]) -> None:
+    def follow(self, views: Iterable[MembershipView]) -> None:
         """Handle each quorate membership from *views*. Return when it ends or after an error, which is logged once."""
         try:
-            for view in views():
+            for view in views:
                 if view.quorate:
                     with self._lock:
                         self._on_membership(view.nodes)

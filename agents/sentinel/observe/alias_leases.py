@@ -5,7 +5,7 @@ The check costs far less in the sentinel than in a new Python process.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from quorate.agents.network.dns_alias import DnsAlias
@@ -17,6 +17,7 @@ from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import OcfError
 
 if TYPE_CHECKING:
+    from quorate.agents.sentinel.observe.configuration import Configuration
     from quorate.lib.system.host import Host
 
 # The interval and the timeout of an alias's check, in seconds.
@@ -25,29 +26,25 @@ CHECK_TIMEOUT = 1.0
 
 
 class AliasChecks:
-    """Checks the DNS aliases without changing a record. *configured* returns their parameters by resource id."""
+    """Checks the DNS aliases without changing a record."""
 
-    def __init__(
-        self, host: Host, log: Log, cluster: Cluster, configured: Callable[[], dict[str, dict[str, str]]]
-    ) -> None:
+    def __init__(self, host: Host, log: Log, cluster: Cluster) -> None:
         self._host = host
         self._log = log
         self._cluster = cluster
-        self._configured = configured
         self._settled_until: dict[str, float] = {}
 
-    def run(self) -> None:
+    def run(self, configuration: Configuration) -> None:
         """Repeat the checks for ever. If this thread ends or hangs, the real monitors run again."""
         while True:
             self._host.clock.sleep(CHECK_INTERVAL)
-            self.check()
+            self.check(configuration.settings.aliases)
 
-    def check(self) -> None:
-        """Check each alias once."""
+    def check(self, aliases: Mapping[str, dict[str, str]]) -> None:
+        """Check each of the *aliases* (``{resource id: parameters}``) once."""
         until = self._host.clock.monotonic() + CHECK_INTERVAL + CHECK_TIMEOUT
         self._settled_until = {
-            alias: until if self._is_settled(alias, parameters) else 0.0
-            for alias, parameters in self._configured().items()
+            alias: until if self._is_settled(alias, parameters) else 0.0 for alias, parameters in aliases.items()
         }
 
     def results(self, now: float) -> dict[str, bool]:

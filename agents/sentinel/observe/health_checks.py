@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import KW_ONLY, dataclass
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
 from quorate.agents.sentinel.decide.state_machine import ProcessKey
 from quorate.lib.ocf import Log
@@ -15,17 +15,8 @@ from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.process import PidRecord
 
 if TYPE_CHECKING:
+    from quorate.lib.ocf.daemon import Daemon
     from quorate.lib.system.host import Host
-
-
-class CheckableAgent(Protocol):
-    """The part of :class:`quorate.lib.ocf.daemon.Daemon` that the sentinel uses."""
-
-    deadline: Deadline
-
-    def sentinel_check(self, deadline: Deadline) -> str: ...
-    def is_healthy(self) -> bool: ...
-
 
 # Seconds, for agents without a check_timeout parameter.
 DEFAULT_CHECK_TIMEOUT = 5.0
@@ -79,7 +70,7 @@ class HealthChecker:
         self._log = log
         self._load = load
         self._record = PidRecord(watched.pid, watched.start)
-        self._agent: CheckableAgent | None = None
+        self._agent: Daemon | None = None
         self._error_logged = False
         self.watched = watched
         self.check_timeout = DEFAULT_CHECK_TIMEOUT
@@ -126,7 +117,7 @@ class HealthChecker:
             healthy=healthy,
         )
 
-    def _load_agent(self) -> CheckableAgent:
+    def _load_agent(self) -> Daemon:
         if self._agent is None:
             agent_class = self._load(self.watched.agent)
             context = ActionContext(

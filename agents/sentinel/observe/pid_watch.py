@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import select
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from quorate.agents.sentinel.decide.state_machine import ProcessKey
@@ -16,16 +16,14 @@ if TYPE_CHECKING:
 
 # Seconds between checks of a process that has no pidfd.
 POLL_INTERVAL = 0.25
-PIDFD_OPEN: Callable[[int], int] | None = getattr(os, "pidfd_open", None)
 
 
 class PidWatcher:
     """Registers a pidfd for each watched process in *poll*. The caller passes ready descriptors to :meth:`exited`."""
 
-    def __init__(self, host: Host, poll: select.poll, pidfd_open: Callable[[int], int] | None = PIDFD_OPEN) -> None:
+    def __init__(self, host: Host, poll: select.poll) -> None:
         self._host = host
         self._poll = poll
-        self._open = pidfd_open
         self._fds: dict[ProcessKey, int] = {}
         self._by_fd: dict[int, ProcessKey] = {}
         # Processes without a pidfd.
@@ -44,9 +42,9 @@ class PidWatcher:
         if key in self._fds or key in self._polled:
             return True
         fd = -1
-        if self._open is not None:
+        if hasattr(os, "pidfd_open"):
             try:
-                fd = self._open(key.pid)
+                fd = os.pidfd_open(key.pid)
             except ProcessLookupError:
                 return False
             except OSError:

@@ -58,9 +58,7 @@ def test_the_old_data_is_complete_in_its_new_place(replica: rebuild.Replica, dir
 def test_a_failed_copy_removes_nothing(replica: rebuild.Replica) -> None:
     message = "cp failed .* Delete the incomplete copy /dev/shm/.*/copy.incomplete"
     with tempfile.TemporaryDirectory(dir="/dev/shm") as other, pytest.raises(OcfError, match=message):
-        rebuild.set_aside(
-            RealHost(), "db", replica._replace(paths=[*replica.paths, "/missing"]), f"{other}/copy", 30
-        )
+        rebuild.set_aside(RealHost(), "db", replica._replace(paths=[*replica.paths, "/missing"]), f"{other}/copy", 30)
     assert rebuild.interrupted_targets(RealHost(), "db") == []
     assert Path(replica.prefix, "shop/orders").read_text() == "rows"
 

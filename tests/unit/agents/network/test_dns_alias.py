@@ -4,18 +4,16 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.agents.network import dns_alias, nsupdate
 from quorate.agents.network.dns_alias import DnsAlias
 from quorate.agents.network.nsupdate import parse_key
-from quorate.agents.network.records import Update
 from quorate.agents.sentinel.act import aliases
 from quorate.lib.ocf.agent import ActionContext
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, SUCCESS
 from tests.support.calling import RecordingLog, run_action
+from tests.support.fake_dns import KEY, serve_records
 from tests.support.fake_host import FakeCluster, FakeHost
 
 GIVEN = {"name": "api.test", "zone": "test", "server": "192.0.2.53", "addresses": "n1=192.0.2.1 n1=2001:db8::1"}
-KEY = 'key "k" { algorithm hmac-sha256; secret "c2Vj//V0"; };'
 QUESTION = b"\3api\4test\0\0\1\0\1"
 ANSWER = b"\0\0\x84\0\0\1\0\1\0\0\0\0" + QUESTION + b"\xc0\x0c\0\1\0\1\0\0\0\5\0\4\xc0\0\2\1"
 
@@ -78,19 +76,6 @@ def test_malformed_key_is_not_quoted(text: str) -> None:
     with pytest.raises(ValueError, match="one key statement") as error:
         parse_key(text.encode())
     assert "c2Vj" not in str(error.value)
-
-
-def serve_records(monkeypatch: pytest.MonkeyPatch, records: dict[str, int]) -> None:
-    """Answer the agent's queries from *records*, and apply its updates to them."""
-
-    def send(host: FakeHost, update: Update, **options: object) -> None:
-        records.update(dict.fromkeys(update.add, 5))
-        for address in update.remove:
-            del records[address]
-
-    monkeypatch.setattr(dns_alias, "address_records", lambda *arguments: dict(records))
-    monkeypatch.setattr(nsupdate, "read_key", lambda host, path: parse_key(KEY.encode()))
-    monkeypatch.setattr(nsupdate, "send", send)
 
 
 def test_reload_replaces_this_nodes_old_address_and_no_other(monkeypatch: pytest.MonkeyPatch) -> None:

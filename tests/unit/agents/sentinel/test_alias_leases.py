@@ -9,6 +9,7 @@ from quorate.agents.sentinel.observe.alias_leases import AliasChecks
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.lib.rc import SUCCESS
 from tests.support.calling import RecordingLog, run_action
+from tests.support.fake_dns import serve_records
 from tests.support.fake_host import FakeCluster, FakeHost
 
 GIVEN = {"name": "api.test", "zone": "test", "server": "192.0.2.53", "addresses": "n1=192.0.2.1", "service_port": "80"}
@@ -18,13 +19,12 @@ GIVEN = {"name": "api.test", "zone": "test", "server": "192.0.2.53", "addresses"
 def test_any_change_ends_the_lease(change: str, monkeypatch: pytest.MonkeyPatch) -> None:
     host = FakeHost("n1", FakeCluster(("n1",)))
     records = {"192.0.2.1": 5}
-    monkeypatch.setattr(DnsAlias, "_query", lambda *_: dict(records))
-    monkeypatch.setattr(DnsAlias, "_send", lambda *_: None)
+    serve_records(monkeypatch, records)
     host.serve(("192.0.2.1", 80))
     assert [run_action(DnsAlias, host, action, GIVEN)[0] for action in ("start", "monitor")] == [SUCCESS] * 2
-    checks = AliasChecks(host, RecordingLog(), Cluster(), lambda: {"r1": GIVEN})
+    checks = AliasChecks(host, RecordingLog(), Cluster())
     now = host.clock.monotonic()
-    checks.check()
+    checks.check({"r1": GIVEN})
     assert checks.results(now) == {"r1": True}
     assert checks.results(now + 10) == {"r1": False}
     if change == "records":
@@ -33,5 +33,5 @@ def test_any_change_ends_the_lease(change: str, monkeypatch: pytest.MonkeyPatch)
         host.serve("/run/quorate/sentinel.sock", b"withdrawn\n")
     else:
         run_action(DnsAlias, host, "stop", GIVEN)
-    checks.check()
+    checks.check({"r1": GIVEN})
     assert checks.results(now) == {"r1": False}

@@ -107,7 +107,7 @@ def follow(
     cluster: FakeCluster, *memberships: MembershipView, peers: dict[str, str] = PEERS, ports: str = ""
 ) -> list[str]:
     log = RecordingLog()
-    LostNodeHandler(peers, Isolation(ports, cluster, log), cluster, log).follow(lambda: iter(memberships))
+    LostNodeHandler(peers, Isolation(ports, cluster, log), cluster, log).follow(memberships)
     return log.lines
 
 
@@ -121,7 +121,7 @@ def test_proxy_avoids_a_lost_node_only_while_the_majority_misses_it(last: Member
         yield from (view(1, 2, 3), view(1, 3), last)
         assert avoided == [["n2"], []]
 
-    LostNodeHandler(PEERS, Isolation("", cluster, log), cluster, log, avoid=avoided.append).follow(memberships)
+    LostNodeHandler(PEERS, Isolation("", cluster, log), cluster, log, avoid=avoided.append).follow(memberships())
 
 
 def test_connections_are_closed_only_after_all_sentinels_have_blocked_the_node() -> None:
@@ -136,7 +136,7 @@ def test_connections_are_closed_only_after_all_sentinels_have_blocked_the_node()
         awaited.append(node_ids)
 
     handler = LostNodeHandler(PEERS, Isolation("25672", cluster, log), cluster, log, await_peers=await_peers)
-    handler.follow(lambda: iter((view(1, 2, 3), view(1, 3))))
+    handler.follow((view(1, 2, 3), view(1, 3)))
     assert awaited == [{2}]
     assert cluster.ran[0] == [*SS, "--kill", "dst", "10.0.0.2"]
 
@@ -146,7 +146,7 @@ def test_peer_that_was_added_later_is_disconnected() -> None:
     log = RecordingLog()
     handler = LostNodeHandler({"n1": PEERS["n1"]}, Isolation("", cluster, log), cluster, log)
     handler.set_peers(PEERS)
-    handler.follow(lambda: iter((view(1, 2), view(1))))
+    handler.follow((view(1, 2), view(1)))
     assert cluster.ran[0] == [*SS, "--kill", "dst", "10.0.0.2"]
 
 
@@ -205,11 +205,11 @@ def test_loss_is_handled_at_the_next_membership_after_an_error() -> None:
     cluster = FakeCluster("")
     log = RecordingLog()
     lost = LostNodeHandler(PEERS, Isolation("", cluster, log), cluster, log)
-    lost.follow(lambda: iter([view(1, 2), view(1)]))
-    lost.follow(lambda: iter([view(1)]))
+    lost.follow([view(1, 2), view(1)])
+    lost.follow([view(1)])
     assert log.lines == ["ERROR: Cannot handle membership changes, will retry: Connection refused"], "logged once"
     cluster.text = cib_with_state(LOST)
-    lost.follow(lambda: iter([view(1)]))
+    lost.follow([view(1)])
     assert log.lines[1:] == ["INFO: Closed 2 connections to lost node n2"]
 
 
@@ -236,7 +236,7 @@ def test_shutdown_removes_the_rules() -> None:
     cluster = FakeCluster(cib_with_state(LOST))
     log = RecordingLog()
     lost = LostNodeHandler(PEERS, Isolation("25672", cluster, log), cluster, log)
-    lost.follow(lambda: iter([view(1, 2), view(1)]))
+    lost.follow([view(1, 2), view(1)])
     lost.close()
     assert cluster.rules == [["-j", "ours"]]
 
@@ -268,9 +268,9 @@ def test_failed_unblock_is_retried_on_a_timer(monkeypatch: pytest.MonkeyPatch) -
     cluster = FakeCluster(cib_with_state(LOST))
     log = RecordingLog()
     lost = LostNodeHandler(PEERS, Isolation("25672", cluster, log), cluster, log)
-    lost.follow(lambda: iter([view(1, 2), view(1)]))
+    lost.follow([view(1, 2), view(1)])
     cluster.iptables_result = Result(4, "", "Another app is currently holding the xtables lock")
-    lost.follow(lambda: iter([view(1, 2)]))
+    lost.follow([view(1, 2)])
     assert len(cluster.rules) == 3
     cluster.iptables_result = Result(0, "", "")
     until = time.monotonic() + 60
@@ -284,12 +284,12 @@ def test_failed_unblock_is_retried_at_the_next_membership() -> None:
     cluster = FakeCluster(cib_with_state(LOST))
     log = RecordingLog()
     lost = LostNodeHandler(PEERS, Isolation("25672", cluster, log), cluster, log)
-    lost.follow(lambda: iter([view(1, 2), view(1)]))
+    lost.follow([view(1, 2), view(1)])
     cluster.iptables_result = Result(4, "", "Another app is currently holding the xtables lock")
-    lost.follow(lambda: iter([view(1, 2)]))
+    lost.follow([view(1, 2)])
     assert len(cluster.rules) == 3
     cluster.iptables_result = Result(0, "", "")
-    lost.follow(lambda: iter([view(1, 2)]))
+    lost.follow([view(1, 2)])
     assert cluster.rules == [["-j", "ours"]]
 
 
@@ -361,7 +361,7 @@ def test_aliases_learn_of_a_loss_before_fencing(
         MembershipView(frozenset({1, 2, 3}), quorate=True),
         MembershipView(frozenset({1, 3}), quorate=quorate),
     ]
-    LostNodeHandler(PEERS, Isolation("", cluster, log), cluster, log).follow(lambda: iter(memberships))
+    LostNodeHandler(PEERS, Isolation("", cluster, log), cluster, log).follow(memberships)
     assert started == ([("api", "notify", "n2", 0.0)] if notified else [])
 
 

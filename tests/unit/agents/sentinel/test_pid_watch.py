@@ -11,7 +11,7 @@ from collections.abc import Iterator
 import pytest
 
 from quorate.agents.sentinel.decide.state_machine import ProcessKey
-from quorate.agents.sentinel.observe.pid_watch import PIDFD_OPEN, PidWatcher
+from quorate.agents.sentinel.observe.pid_watch import PidWatcher
 from quorate.lib.system.host import RealHost
 from quorate.lib.system.process import read_process
 
@@ -92,18 +92,21 @@ def test_a_reused_pid_is_not_the_recorded_process(children: list[subprocess.Pope
     assert len(os.listdir("/proc/self/fd")) == before
 
 
-def test_a_pid_that_is_reused_while_the_descriptor_is_opened(children: list[subprocess.Popen[bytes]]) -> None:
+def test_a_pid_that_is_reused_while_the_descriptor_is_opened(
+    children: list[subprocess.Popen[bytes]], monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The pidfd may refer to a new process, so the identity must be checked after opening it."""
     first = child(children)
     second = child(children)
+    pidfd_open = os.pidfd_open
 
     def late(pid: int) -> int:
         children[0].kill()
         children[0].wait()
-        assert PIDFD_OPEN is not None
-        return PIDFD_OPEN(second.pid)
+        return pidfd_open(second.pid)
 
-    assert not PidWatcher(HOST, select.poll(), late).add(first)
+    monkeypatch.setattr(os, "pidfd_open", late)
+    assert not PidWatcher(HOST, select.poll()).add(first)
 
 
 def _refuse(error: int) -> int:
@@ -111,9 +114,15 @@ def _refuse(error: int) -> int:
 
 
 @pytest.mark.parametrize("error", [None, errno.ENOSYS, errno.EPERM, errno.EMFILE])
-def test_polling_is_the_fallback_without_pidfd(error: int | None, children: list[subprocess.Popen[bytes]]) -> None:
+def test_polling_is_the_fallback_without_pidfd(
+    error: int | None, children: list[subprocess.Popen[bytes]], monkeypatch: pytest.MonkeyPatch
+) -> None:
     poll = select.poll()
-    watcher = PidWatcher(HOST, poll, None if error is None else lambda pid: _refuse(error))
+    if error is None:
+        monkeypatch.delattr(os, "pidfd_open")
+    else:
+        monkeypatch.setattr(os, "pidfd_open", lambda pid: _refuse(error))
+    watcher = PidWatcher(HOST, poll)
     key = child(children)
     other = child(children)
     assert watcher.add(key)
