@@ -84,5 +84,8 @@ def test_unencodable_address_is_a_connection_error() -> None:
         RealHost().connect(("\udcff", 1), 1)
 
 
-def test_binary_content_can_be_logged() -> None:
+def test_binary_content_can_be_logged(monkeypatch: pytest.MonkeyPatch) -> None:
+    lines = []
+    monkeypatch.setattr(syslog, "syslog", lambda level, line: lines.append(line))
     Log("test", {}).info("\0\udcff")
+    assert lines == ["INFO: \\0\\udcff"]

@@ -107,6 +107,10 @@ class Node:
         except OSError:
             return False
 
+    def signal_sentinel(self, signum: int) -> None:
+        assert self._sentinel is not None
+        self._sentinel.send_signal(signum)
+
     def stop_sentinel(self, signum: int) -> None:
         if self._sentinel is not None:
             self._sentinel.send_signal(signum)
@@ -199,14 +203,13 @@ def test_new_sentinel_finds_running_and_exited_services(node: Node) -> None:
 def test_hung_sentinel_neither_blocks_nor_reports_a_stop(node: Node) -> None:
     node.start_sentinel()
     assert node.perform("start") == SUCCESS
-    assert node._sentinel is not None
-    node._sentinel.send_signal(signal.SIGSTOP)
+    node.signal_sentinel(signal.SIGSTOP)
     try:
         began = time.monotonic()
         assert node.perform("stop") == SUCCESS
         assert time.monotonic() - began < 15
     finally:
-        node._sentinel.send_signal(signal.SIGCONT)
+        node.signal_sentinel(signal.SIGCONT)
     until(lambda: node.watched() == {})
     # The sentinel sees the exit only after the record was deleted.
     until(lambda: not [each for each in node.status()["reports"] if each["outcome"] == "pending"])

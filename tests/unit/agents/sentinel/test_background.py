@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+import syslog
 import threading
 
 import pytest
 
 from quorate.agents.sentinel.background import MAX_WAITING_MESSAGES, BackgroundLog
-from quorate.lib.ocf import Log
 from tests.support.waiting import until
 
 
@@ -15,11 +15,11 @@ def test_blocked_log_delays_no_caller_and_keeps_the_oldest_messages(monkeypatch:
     written = []
     may_return = threading.Event()
 
-    def write(self: Log, level: int, label: str, message: str) -> None:
-        written.append(message)
+    def write(level: int, line: str) -> None:
+        written.append(line.removeprefix("INFO: "))
         assert may_return.wait(60)
 
-    monkeypatch.setattr(Log, "_write", write)
+    monkeypatch.setattr(syslog, "syslog", write)
     log = BackgroundLog("test", {})
     log.info("first")
     until(lambda: written, 60)

@@ -14,6 +14,7 @@ import pytest
 from quorate.agents.sentinel.command import RunningCommand, run
 from quorate.agents.sentinel.pacemaker import Cluster, Veto, report_veto
 from tests.support.sentinel_node import STARTED, Node, cib, operation
+from tests.support.waiting import until
 
 FAILED = operation("monitor", 14, 7, interval=10000, changed=2000).replace(
     'id="R_monitor_10000"', 'id="R_last_failure_0"'
@@ -264,9 +265,11 @@ def test_a_command_that_cannot_be_killed_is_left_behind(monkeypatch: pytest.Monk
     assert survivor.wait() == -signal.SIGKILL
 
 
-def test_a_result_can_be_collected_after_the_deadline() -> None:
-    running = RunningCommand(["/bin/echo", "done"], 0.1, {})
-    os.waitid(os.P_PID, running._process.pid, os.WEXITED | os.WNOWAIT)
+def test_a_result_can_be_collected_after_the_deadline(tmp_path: Path) -> None:
+    pid_file = tmp_path / "pid"
+    running = RunningCommand(["/bin/sh", "-c", f"echo $$ > {pid_file}; echo done"], 0.1, {})
+    until(lambda: pid_file.exists() and pid_file.read_text())
+    os.waitid(os.P_PID, int(pid_file.read_text()), os.WEXITED | os.WNOWAIT)
     time.sleep(0.1)
     assert running.result().out == "done\n"
 

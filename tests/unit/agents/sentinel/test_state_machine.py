@@ -280,8 +280,9 @@ def test_infrequent_failures_are_not_a_crash_loop() -> None:
         now = number * (CRASH_LOOP_WINDOW / 2)
         machine.watch(key, now)
         machine.on_exit(key, now)
-        [incident] = take_reports(machine)
-        machine.on_reported(incident, now)
+        reports = take_reports(machine)
+        assert [incident.key for incident in reports] == [key]
+        machine.on_reported(reports[0], now)
 
 
 class Interleavings(RuleBasedStateMachine):

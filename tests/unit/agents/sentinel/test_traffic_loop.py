@@ -18,7 +18,7 @@ from quorate.agents.network.dns_alias import DnsAlias
 from quorate.agents.network.haproxy import Haproxy
 from quorate.agents.sentinel import traffic_loop
 from quorate.agents.sentinel.decide import majority, readiness, rule
-from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, EscalationStep
+from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, EscalationStep, NodeReport
 from quorate.agents.sentinel.instances import Instances
 from quorate.agents.sentinel.observe import configuration, exchange, readiness_checks
 from quorate.agents.sentinel.options import parse_options
@@ -389,7 +389,13 @@ def test_unmanaged_instance_is_neither_checked_nor_steered(site: Site) -> None:
 
 def test_dead_sentinel_takes_nothing_out_of_service(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     site.withdraw_n1()
-    monkeypatch.setattr(site.n1.loop, "_report", lambda *_, is_due: None)
+    send = exchange.Exchange.send
+
+    def send_unless_n1(sender: exchange.Exchange, report: NodeReport) -> None:
+        if sender.socket.getsockname()[0] != PEERS["n1"]:
+            send(sender, report)
+
+    monkeypatch.setattr(exchange.Exchange, "send", send_unless_n1)
     site.n1.may_return.clear()
     monkeypatch.setattr(exchange, "LIFETIME", 0.1)
     monkeypatch.setattr(rule, "WINDOW", 0.1)

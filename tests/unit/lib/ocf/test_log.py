@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import syslog
 from pathlib import Path
 
 import pytest
@@ -36,8 +37,11 @@ def test_ha_logfile_is_not_created(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("path", ["none", "", "/nowhere/at/all", "/", "/dev/full"])
-def test_unwritable_log_file_is_ignored(path: str) -> None:
+def test_unwritable_log_file_is_ignored(path: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    lines = []
+    monkeypatch.setattr(syslog, "syslog", lambda level, line: lines.append(line))
     Log("a", {"HA_logfile": path}).error("message")
+    assert lines == ["ERROR: message"]
 
 
 def test_surrogates_are_escaped(tmp_path: Path) -> None:
