@@ -24,7 +24,6 @@ class Bootstrapper:
     def __init__(self, node: StartingNode) -> None:
         self._node = node
         self._daemon = node.daemon
-        self._host = node.daemon.host
         self._log = node.daemon.log
         self._params = node.daemon.params
         self._deadline = node.deadline
@@ -77,18 +76,15 @@ class Bootstrapper:
         Returns:
             The current states, with the views that they had in *elected_by*.
         """
-        deadline = self._deadline.within(PEER_START_TIMEOUT)
-        while True:
+        for _ in self._deadline.within(PEER_START_TIMEOUT).polls(POLL_INTERVAL / 5):
             current = self._store.node_states()
             confirmed = self._me in current and current[self._me].phase == BOOT
             pending = election.peers_yet_to_acknowledge(self._me, current)
             states = {name: election.restore_view(state, elected_by.get(name)) for name, state in current.items()}
             if confirmed and (not pending or self._node.decide(states).action is not StartStep.BOOTSTRAP):
                 return states
-            if deadline.passed():
-                awaited = ", ".join(pending) if confirmed else "attrd"
-                raise OcfError(ERR_GENERIC, f"Timed out waiting for {awaited} to confirm this node as bootstrap node")
-            self._host.clock.sleep(POLL_INTERVAL / 5)
+        awaited = ", ".join(pending) if confirmed else "attrd"
+        raise OcfError(ERR_GENERIC, f"Timed out waiting for {awaited} to confirm this node as bootstrap node")
 
     def _record_fork(self, decision: StartDecision, states: dict[str, GaleraState]) -> None:
         """Store the new timeline. For a forced bootstrap, wait until every participant has stored it too."""
@@ -100,17 +96,12 @@ class Bootstrapper:
             self._log.info(f"start: bootstrapping {where}, which left the primary component earlier")
             return
         self._log.warning(f"start: forced bootstrap {where}; later transactions there may be lost")
-        deadline = self._deadline.within(PEER_START_TIMEOUT)
-        while True:
+        for _ in self._deadline.within(PEER_START_TIMEOUT).polls(POLL_INTERVAL / 2):
             stored = self._recovery.timelines()
             pending = [name for name in states if name not in decision.without and stored.get(name) != target]
             if not pending:
                 return
-            if deadline.passed():
-                raise OcfError(
-                    ERR_GENERIC, f"Timed out waiting for {', '.join(pending)} to record the forced bootstrap"
-                )
-            self._host.clock.sleep(POLL_INTERVAL / 2)
+        raise OcfError(ERR_GENERIC, f"Timed out waiting for {', '.join(pending)} to record the forced bootstrap")
 
     def bootstrap(self, own: GaleraState) -> None:
         """Start a new primary component from position *own*. The caller must have won the election."""

@@ -109,10 +109,11 @@ class Evictor:
         except HealthCheckError as error:
             self._log.info(f"Cannot evict the server on {', '.join(in_view)}; Galera will time it out: {error}")
             return False
-        while set(in_view.values()) & set(self._datadir.members()):
-            if deadline.passed():
-                return False
-            self._clock.sleep(POLL_INTERVAL)
+        for _ in deadline.polls(POLL_INTERVAL):
+            if set(in_view.values()).isdisjoint(self._datadir.members()):
+                break
+        else:
+            return False
         # Every surviving node runs this method, so another node may have evicted these members first.
         if in_view:
             self._log.info(f"Evicted the server on {', '.join(in_view)}")

@@ -38,7 +38,9 @@ def end_helpers(host: Host, server: Process, processes: Processes, deadline: Dea
     cluster cleanly, and a donor that is the only other member would lose its quorum.
     """
     signalled: set[int] = set()
-    while not deadline.passed():
+    for _ in deadline.polls(POLL_INTERVAL):
+        if deadline.passed():
+            return
         candidates = processes.members()
         family = {server.pid} | signalled
         while children := {process.pid for process in candidates if process.parent in family} - family:
@@ -51,7 +53,6 @@ def end_helpers(host: Host, server: Process, processes: Processes, deadline: Dea
             host.kill(pid, SIGTERM)
             host.kill(pid, SIGCONT)
         signalled |= helpers
-        host.clock.sleep(POLL_INTERVAL)
 
 
 def find_failure(log: list[str]) -> TransferFailure | None:

@@ -7,7 +7,6 @@ how long the data node waits for a CPU. The other data nodes remove a node as so
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -81,10 +80,10 @@ class DataNodeEngine(Engine):
 def await_cpu_time(pids: Collection[int], deadline: Deadline) -> None:
     """Return once the processes are idle, or have used two more ticks of CPU time. Raises HealthCheckError."""
     before = _used_ticks(pids)
-    while _wants_cpu(pids) and _used_ticks(pids) < before + 2:
-        if deadline.passed():
-            raise HealthCheckError("The data node gets no CPU time", timed_out=True)
-        time.sleep(POLL_INTERVAL)
+    for _ in deadline.polls(POLL_INTERVAL):
+        if not _wants_cpu(pids) or _used_ticks(pids) >= before + 2:
+            return
+    raise HealthCheckError("The data node gets no CPU time", timed_out=True)
 
 
 def _used_ticks(pids: Collection[int]) -> int:

@@ -289,7 +289,7 @@ class DataNodeStart:
         clock = self._host.clock
         daemon.spawn(self._command(decision.without))
         last_progress_at = last_waiting_at = clock.monotonic()
-        while True:
+        for _ in self._deadline.polls(POLL_INTERVAL):
             try:
                 problem = daemon.startup_problem()
             except OcfError as error:
@@ -328,12 +328,9 @@ class DataNodeStart:
                 daemon.abort_start()
                 self._publish_position()
                 return False
-            if self._deadline.passed():
-                raise OcfError(
-                    ERR_GENERIC,
-                    f"Start timed out after {self._deadline.length:.0f} s: {problem}{daemon.log_excerpt()}",
-                )
-            clock.sleep(POLL_INTERVAL)
+        raise OcfError(
+            ERR_GENERIC, f"Start timed out after {self._deadline.length:.0f} s: {problem}{daemon.log_excerpt()}"
+        )
 
     def _record_configuration(self) -> None:
         try:

@@ -23,7 +23,9 @@ def stop_gracefully(
     Return early if the process is suspended or the node is not started. Raises ManagementUnavailable.
     """
     last_refusal = ""
-    while not deadline.passed():
+    for _ in deadline.polls(POLL_INTERVAL):
+        if deadline.passed():
+            return
         process = read_recorded_process(context.host, record)
         if process is None or process.stopped:
             return
@@ -36,4 +38,3 @@ def stop_gracefully(
             if refusal and refusal != last_refusal:
                 context.log.info(f"stop: retrying the STOP command, which failed: {refusal}")
                 last_refusal = refusal
-        context.host.clock.sleep(POLL_INTERVAL)

@@ -236,11 +236,12 @@ class BootRunner:
         if self._state.background_boot.exists() or not self._state.policy_applied.exists():
             return False
         deadline = self._deadline.within(broker.params.seconds("transfer_wait"))
-        while not self._deadline.passed() and self._daemon.startup_problem():
+        for _ in self._deadline.polls(POLL_INTERVAL / 5):
+            if self._deadline.passed() or not self._daemon.startup_problem():
+                break
             if deadline.passed():
                 has_majority = 2 * len(broker.serving_peers()) > len(self._peers)
                 return has_majority and broker.is_paused() and not boot.has_crash_report(self.read_log())
-            self._clock.sleep(POLL_INTERVAL / 5)
         return False
 
     def verify_stores(self) -> None:
@@ -248,9 +249,10 @@ class BootRunner:
         broker = self._broker
         if self.still_booting or 2 * len(broker.serving_peers()) <= len(self._peers):
             return
-        written = self._deadline.within(boot.LOG_DELAY)
-        while (log := self.read_log()) and not boot.is_complete(log) and not written.passed():
-            self._clock.sleep(POLL_INTERVAL / 5)
+        for _ in self._deadline.within(boot.LOG_DELAY).polls(POLL_INTERVAL / 5):
+            log = self.read_log()
+            if not log or boot.is_complete(log):
+                break
         if not boot.has_crash_report(log):
             return
         self._clock.sleep(self._deadline.at_most(CRASH_LOOP_TIME))

@@ -175,14 +175,12 @@ class Coordinator:
         write is visible, all earlier writes are visible too. A node that writes later sees ``form`` and waits.
         """
         self.publish(FORM)
-        deadline = self._broker.deadline().within(PEER_START_TIMEOUT)
-        while True:
+        for _ in self._broker.deadline().within(PEER_START_TIMEOUT).polls(POLL_INTERVAL / 5):
             states = self.poll()
             if states.get(self._me) == FORM:
                 break
-            if deadline.passed():
-                raise OcfError(ERR_GENERIC, "Timed out waiting for attrd to confirm this node as bootstrap node")
-            self._host.clock.sleep(POLL_INTERVAL / 5)
+        else:
+            raise OcfError(ERR_GENERIC, "Timed out waiting for attrd to confirm this node as bootstrap node")
         decision = self.decide(states, self.next_state(states))
         if decision.action is not action:
             self._broker.log.warning(f"start: bootstrap cancelled: {decision.reason}")
