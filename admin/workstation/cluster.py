@@ -26,6 +26,7 @@ from quorate.lib.cluster import crm_mon
 from quorate.lib.cluster.crm_mon import ClusterStatus
 from quorate.lib.cluster.remote import Remote, Unreachable
 from quorate.lib.errors import Failed, Problem
+from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
 from quorate.lib.untrusted import printable
 
@@ -223,13 +224,17 @@ class Cluster:
 
     def wait_for(self, check: Callable[[], Sequence[str]], timeout: float) -> float:
         """Poll *check* until it returns no problems. Returns and raises like :meth:`wait_healthy`."""
-        started = asked = time.monotonic()
-        while problems := check():
-            if (now := time.monotonic()) - started > timeout:
-                raise Failed(f"{self} is not healthy after {timeout:.0f} s: {'; '.join(problems)}{self.diagnostics()}")
-            time.sleep(pause_after_query(now - asked))
+        started = time.monotonic()
+        deadline = Deadline(time, timeout)
+        extra_pause = 0.0
+        for _ in deadline.polls(_POLL_INTERVAL):
+            if extra_pause:
+                time.sleep(deadline.at_most(extra_pause))
             asked = time.monotonic()
-        return time.monotonic() - started
+            if not (problems := check()):
+                return time.monotonic() - started
+            extra_pause = pause_after_query(time.monotonic() - asked) - _POLL_INTERVAL
+        raise Failed(f"{self} is not healthy after {timeout:.0f} s: {'; '.join(problems)}{self.diagnostics()}")
 
     def diagnostics(self) -> str:
         """Return failed actions and recent log lines, formatted for appending to an error message."""
@@ -279,9 +284,9 @@ class Cluster:
 
     def settle(self, timeout: float = 60.0) -> None:
         """Wait until Pacemaker has no pending actions, including probes. Raises Failed after *timeout* seconds."""
-        deadline = time.monotonic() + timeout
-        while True:
-            seconds = max(1, min(SETTLE_POLL_INTERVAL, round(deadline - time.monotonic())))
+        deadline = Deadline(time, timeout)
+        for _ in deadline.polls(_POLL_INTERVAL):
+            seconds = max(1, min(SETTLE_POLL_INTERVAL, round(deadline.remaining())))
             argv = ["crm_resource", "--wait", f"--timeout={seconds}"]
             node = self.any_node()
             result = self.exec(node, argv, timeout=timeout + 10, check=False)
@@ -290,6 +295,4 @@ class Cluster:
             with suppress(Problem):
                 if only_stale_operations_pending(self.cib(), current_time()):
                     return
-            if time.monotonic() > deadline:
-                raise Failed(f"{self} still has pending actions after {timeout:.0f} s: {result.summary()}")
-            time.sleep(_POLL_INTERVAL)
+        raise Failed(f"{self} still has pending actions after {timeout:.0f} s: {result.summary()}")

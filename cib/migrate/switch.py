@@ -198,14 +198,14 @@ class _Migration:
         target = switched(current, source, self.switches)
         if digest(target) != digest(current):
             section = etree.tostring(configuration(target), encoding="unicode", with_tail=False)
-            load(self.cluster, current, section, "", sleep=self.timeout.sleep)
+            load(self.cluster, current, section, "", clock=self.timeout.clock)
             self._probe()
         for _ in range(_CHECKS):
             if not (problems := self.problems()):
                 with suppress(Failed):
                     delete_probe_records(self.cluster, parse(query(self.cluster)))
                 return
-            self.timeout.sleep(1.0)
+            self.timeout.clock.sleep(1.0)
         raise Failed(problems)
 
     def _probe(self) -> None:
@@ -225,11 +225,10 @@ class _Migration:
         )
 
     def _wait_while(self, busy: Callable[[CibView], bool]) -> None:
-        deadline = self.timeout.now() + self.timeout.seconds
-        while busy(read_cib(parse(query(self.cluster)))):
-            if self.timeout.now() >= deadline:
-                raise Failed(f"Pacemaker still has pending operations after {self.timeout.seconds:g} s")
-            self.timeout.sleep(1.0)
+        for _ in self.timeout.start().polls(1.0):
+            if not busy(read_cib(parse(query(self.cluster)))):
+                return
+        raise Failed(f"Pacemaker still has pending operations after {self.timeout.seconds:g} s")
 
     def problems(self) -> str:
         """Describe the instances that are not running, or else what Pacemaker would do outside maintenance mode."""
@@ -248,7 +247,7 @@ class _Migration:
 
     def settle(self) -> None:
         """Wait until no actions are pending. Raises Failed."""
-        error = wait_until_settled(self.cluster, self.timeout, self.timeout.now() + self.timeout.seconds)
+        error = wait_until_settled(self.cluster, self.timeout.start())
         if error:
             raise Failed(error)
 

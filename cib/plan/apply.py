@@ -7,7 +7,9 @@ from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from itertools import islice
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from lxml import etree
 
@@ -28,6 +30,10 @@ from quorate.cib.sources.live import query
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.cluster.remote import Unreachable
 from quorate.lib.errors import Failed, Problem
+from quorate.lib.system.deadline import Deadline
+
+if TYPE_CHECKING:
+    from quorate.lib.system.host import Clock
 
 SETTLE_POLL_INTERVAL = 15
 """Seconds per ``crm_resource --wait`` call.
@@ -43,8 +49,11 @@ class SettleTimeout:
     """The time allowed for the cluster to settle. Tests can replace the clock."""
 
     seconds: float = 300.0
-    now: Callable[[], float] = time.monotonic
-    sleep: Callable[[float], None] = time.sleep
+    clock: Clock = time
+
+    def start(self) -> Deadline:
+        """Return the deadline of a wait that begins now."""
+        return Deadline(self.clock, self.seconds)
 
 
 @dataclass(frozen=True)
@@ -117,14 +126,14 @@ def apply(
     backup = backups.save(text, backup_dir or backups.default_directory())
     delete_probe_records(cluster, current)
     try:
-        load(cluster, current, plan.configuration, plan.schema, sleep=timeout.sleep)
+        load(cluster, current, plan.configuration, plan.schema, clock=timeout.clock)
     except Failed as failure:
         failure.add_note(f"CIB backup: {backup}")
         raise
-    loaded = _query_with_retry(cluster, timeout, timeout.now() + timeout.seconds)
+    loaded = _query_with_retry(cluster, timeout.start())
     seconds, deviations = _settle_and_verify(cluster, _planned_state(plan), timeout)
     if deviations and rollback:
-        now = _query_with_retry(cluster, timeout, timeout.now())
+        now = _query_with_retry(cluster, Deadline(timeout.clock, 0))
         reason = "; ".join(deviations)
         if now and loaded and normalize(now) != normalize(loaded):
             raise Failed(
@@ -170,7 +179,7 @@ def roll_back(
         # configuration.
         with suppress(Failed):
             delete_probe_records(cluster, current)
-        load(cluster, current, section, old.get("validate-with", ""), sleep=timeout.sleep)
+        load(cluster, current, section, old.get("validate-with", ""), clock=timeout.clock)
     before = read_cib(old)
     after = read_cib(parse(query(cluster)))
     new_failures = count_last_failure_records(after) - count_last_failure_records(before)
@@ -178,7 +187,7 @@ def roll_back(
     for resource in failed:
         # A cleanup during a monitor's first run stalls Pacemaker. quorate-recover avoids the stall, but may not be
         # installed on the nodes.
-        wait_until_settled(cluster, timeout, timeout.now() + timeout.seconds)
+        wait_until_settled(cluster, timeout.start())
         cluster.run(["crm_resource", "--cleanup", "--resource", resource], timeout=60)
     seconds, deviations = _settle_and_verify(cluster, _previous_state(old), timeout)
     return Outcome(deviations, backup, seconds)
@@ -202,38 +211,39 @@ def _settle_and_verify(
     cluster: Gateway, expected: _ExpectedState, timeout: SettleTimeout
 ) -> tuple[float, tuple[str, ...]]:
     """Wait for the cluster to settle in the *expected* state. Return (seconds waited, remaining differences)."""
-    started_at = timeout.now()
-    deadline = started_at + timeout.seconds
-    attempts = 0
-    while True:
-        error = wait_until_settled(cluster, timeout, deadline)
-        cib = _query_with_retry(cluster, timeout, deadline)
+    started_at = timeout.clock.monotonic()
+    deadline = timeout.start()
+    deviations: tuple[str, ...] = ()
+    for _ in islice(deadline.polls(1.0), VERIFY_ATTEMPTS):
+        error = wait_until_settled(cluster, deadline)
+        cib = _query_with_retry(cluster, deadline)
         if not cib:
-            return timeout.now() - started_at, (error or "cannot verify the result: the CIB query failed",)
+            deviations = (error or "cannot verify the result: the CIB query failed",)
+            break
         deviations = _verify(cib, expected)
-        attempts += 1
-        if not deviations and not error:
-            return timeout.now() - started_at, ()
-        if error or attempts >= VERIFY_ATTEMPTS or timeout.now() >= deadline:
-            return timeout.now() - started_at, (*((error,) if error else ()), *deviations)
-        timeout.sleep(1.0)
+        if error:
+            deviations = (error, *deviations)
+        if error or not deviations:
+            break
+    return timeout.clock.monotonic() - started_at, deviations
 
 
-def _query_with_retry(cluster: Gateway, timeout: SettleTimeout, deadline: float) -> str:
+def _query_with_retry(cluster: Gateway, deadline: Deadline) -> str:
     """Return the CIB, or an empty string if queries still fail at *deadline*. Queries fail during a DC election."""
-    while True:
-        try:
+    for _ in deadline.polls(1.0):
+        with suppress(Problem):
             return query(cluster)
-        except Problem:
-            if timeout.now() >= deadline:
-                return ""
-            timeout.sleep(1.0)
+    return ""
 
 
-def wait_until_settled(cluster: Gateway, timeout: SettleTimeout, deadline: float) -> str:
+def wait_until_settled(cluster: Gateway, deadline: Deadline) -> str:
     """Wait until no actions are pending. Return an error message if *deadline* passes, otherwise an empty string."""
     detail = "timed out before `crm_resource --wait` could run"
-    while (remaining := deadline - timeout.now()) > 0:
+    # The command is repeated, because it also fails during a DC election.
+    for _ in deadline.polls(1.0):
+        remaining = deadline.remaining()
+        if not remaining:
+            break
         seconds = max(1, min(int(remaining), SETTLE_POLL_INTERVAL))
         try:
             result = cluster.run(["crm_resource", "--wait", f"--timeout={seconds}s"], timeout=remaining + 15)
@@ -247,6 +257,4 @@ def wait_until_settled(cluster: Gateway, timeout: SettleTimeout, deadline: float
         with suppress(Problem):
             if only_stale_operations_pending(query(cluster), current_time()):
                 return ""
-        # The command also fails during a DC election.
-        timeout.sleep(min(1.0, max(0.1, remaining)))
-    return f"the cluster did not settle within {timeout.seconds:g} s ({detail})"
+    return f"the cluster did not settle within {deadline.length:g} s ({detail})"

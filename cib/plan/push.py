@@ -13,8 +13,9 @@ import shutil
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from lxml import etree
 
@@ -28,6 +29,10 @@ from quorate.cib.sources.live import query
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.cluster.remote import Unreachable
 from quorate.lib.errors import Failed, Problem, Unavailable
+from quorate.lib.system.deadline import Deadline
+
+if TYPE_CHECKING:
+    from quorate.lib.system.host import Clock
 
 QUERY_RETRY_TIMEOUT = 30.0
 """Seconds to retry the CIB query after a load command has failed."""
@@ -66,14 +71,7 @@ class _LoadError(Exception):
     """A load command reported failure. The configuration may have been loaded nevertheless."""
 
 
-def load(
-    cluster: Gateway,
-    current: etree._Element,
-    section: str,
-    schema: str,
-    *,
-    sleep: Callable[[float], None] = time.sleep,
-) -> None:
+def load(cluster: Gateway, current: etree._Element, section: str, schema: str, *, clock: Clock = time) -> None:
     """Replace the configuration of *cluster* with *section* (XML), if it still matches the CIB *current*.
 
     Pacemaker checks the epoch and applies the change in one step. A non-empty *schema* becomes ``validate-with``,
@@ -93,7 +91,7 @@ def load(
         _load_patch(cluster, current, target)
     except (_LoadError, Unreachable) as error:
         # A command that timed out or lost its connection may still have taken effect, so it is never repeated.
-        live = _query_after_failure(cluster, str(error), sleep)
+        live = _query_after_failure(cluster, str(error), clock)
         if normalize(live) == normalize(target):
             return
         if normalize(live) == normalize(current) and isinstance(error, Unreachable):
@@ -109,16 +107,10 @@ def load(
         ) from None
 
 
-def _query_after_failure(cluster: Gateway, error: str, sleep: Callable[[float], None]) -> etree._Element:
-    deadline = time.monotonic() + QUERY_RETRY_TIMEOUT
-    for _ in range(int(QUERY_RETRY_TIMEOUT)):
-        try:
+def _query_after_failure(cluster: Gateway, error: str, clock: Clock) -> etree._Element:
+    for _ in Deadline(clock, QUERY_RETRY_TIMEOUT).polls(1.0):
+        with suppress(Problem):
             return parse(query(cluster))
-        except Problem:
-            # An attempt to reach a node that is down takes many seconds.
-            if time.monotonic() > deadline:
-                break
-            sleep(1.0)
     raise Failed(f"{cluster.node}: {error}; the CIB cannot be queried, so it is unknown whether it was changed")
 
 

@@ -171,25 +171,23 @@ class Recorder:
             session = self.workload.open()
             try:
                 call = next(final)
-                deadline = time.monotonic() + timeout
                 while True:
-                    with self._lock:
-                        running = self._begin(0, session, call, final=True)
-                    running.done = threading.Event()
-                    self._thread(self._read, running, name="final")
-                    # The watchdog bounds this wait.
-                    running.done.wait()
-                    assert running.op is not None, "done is only set after the operation has been recorded"
-                    if running.op.outcome == OK:
-                        call = final.send(running.op)
-                        deadline = time.monotonic() + timeout
-                        continue
-                    if not running.abandoned:
-                        self._thread(self._close, session, name="close")
-                    session = self.workload.open()
-                    if time.monotonic() > deadline:
+                    for _ in Deadline(time, timeout).polls(_FINAL_RETRY_DELAY):
+                        with self._lock:
+                            running = self._begin(0, session, call, final=True)
+                        running.done = threading.Event()
+                        self._thread(self._read, running, name="final")
+                        # The watchdog bounds this wait.
+                        running.done.wait()
+                        assert running.op is not None, "done is only set after the operation has been recorded"
+                        if running.op.outcome == OK:
+                            call = final.send(running.op)
+                            break
+                        if not running.abandoned:
+                            self._thread(self._close, session, name="close")
+                        session = self.workload.open()
+                    else:
                         return False
-                    time.sleep(_FINAL_RETRY_DELAY)
             except StopIteration:
                 return True
             except Exception as error:

@@ -284,16 +284,16 @@ class _Run:
             recorder.start()
         meter = cpu_load.Meter()
         needed = [(recorder, required_successes(recorder.profile)) for recorder in recorders]
-        started = time.monotonic()
-        while cold := [recorder for recorder, count in needed if recorder.ok_count < count]:
-            waited = time.monotonic() - started
-            if waited > WARM_UP:
-                reason = cold[0].last_error or "no operation completed"
-                raise Failed(f"workload {cold[0].workload.name} had too few successes during warm-up: {reason}")
-            if waited > (self.halvings + 1) * SLOW_START:
+        deadline = Deadline(time, WARM_UP)
+        for _ in deadline.polls(0.2):
+            cold = [recorder for recorder, count in needed if recorder.ok_count < count]
+            if not cold:
+                return meter
+            waited = deadline.elapsed()
+            if not deadline.passed() and waited > (self.halvings + 1) * SLOW_START:
                 self._halve_rates(f"{cold[0].workload.name} is still warming up after {waited:.0f} s")
-            time.sleep(0.2)
-        return meter
+        reason = cold[0].last_error or "no operation completed"
+        raise Failed(f"workload {cold[0].workload.name} had too few successes during warm-up: {reason}")
 
     def _measure_baseline(self, meter: cpu_load.Meter) -> None:
         """Run the load without a fault, lowering the rates until enough CPU is free for a recovery."""

@@ -18,6 +18,7 @@ from quorate.lab.workloads.http import Http
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.errors import Failed
 from quorate.lib.scripts import read_script
+from quorate.lib.system.deadline import Deadline
 
 _TIMEOUT = 30.0
 LOG_DELAY = 5.0
@@ -48,14 +49,12 @@ def _sees_connection(cluster: ClusterUnderTest, endpoint: Endpoint) -> bool:
 def _logs_request(cluster: ClusterUnderTest, endpoint: Endpoint) -> bool:
     marker = secrets.token_hex(16)
     Http(endpoint.port).request(endpoint, "GET", f"/root/?{cluster.prefix}{marker}", _TIMEOUT)
-    deadline = time.monotonic() + LOG_DELAY
     # sudo logs this command, so the search pattern must not match the command's own log line.
     argv = ["sh", "-c", read_script(__name__, "search_logs.sh"), "sh", f"[{marker[0]}]{marker[1:]}"]
     nodes = cluster.running()
-    while True:
-        is_last = time.monotonic() >= deadline
-        if 0 in call_each(lambda node: cluster.exec(node, argv, check=False).rc, nodes).values():
-            return True
-        if is_last:
-            return False
-        time.sleep(1)
+
+    def is_logged() -> bool:
+        return 0 in call_each(lambda node: cluster.exec(node, argv, check=False).rc, nodes).values()
+
+    # A slow search may have begun before the line was written, so search once more after the delay.
+    return any(is_logged() for _ in Deadline(time, LOG_DELAY).polls(1)) or is_logged()

@@ -24,8 +24,10 @@ from quorate.lab.faults import helpers
 from quorate.lab.faults.base import NotInjected
 from quorate.lab.faults.partitions import Pair
 from quorate.lab.healing import healed_by
+from quorate.lib.cluster.parallel import call_each
 from quorate.lib.errors import Failed
 from quorate.lib.scripts import read_script
+from quorate.lib.system.deadline import Deadline
 
 if TYPE_CHECKING:
     from quorate.lab.cluster.under_test import ClusterUnderTest
@@ -103,6 +105,7 @@ _CONNECTIVITY_SCRIPT = read_script(__name__, "check_connectivity.py")
 _CLOSED_PORT = 9
 """The discard port, on which no node listens."""
 _CONNECT_TIMEOUT = 1.0
+_FIRST_DROP_TIMEOUT = 3.0
 
 
 class PacketFilter:
@@ -175,14 +178,14 @@ class PacketFilter:
     # -- verification -------------------------------------------------------------------------------------------------
 
     def _verify(self) -> str:
-        reachability: dict[str, dict[str, bool]] = {}
-        counts: dict[str, dict[str, int]] = {}
-        self._on_all_nodes(lambda node: reachability.update({node: self._check_connectivity(node)}))
-        self._on_all_nodes(lambda node: counts.update({node: self._count(node)}))
-        deadline = time.monotonic() + 3.0
-        while time.monotonic() < deadline and self._pairs_without_drops(counts):
-            time.sleep(0.2)
-            self._on_all_nodes(lambda node: counts.update({node: self._count(node)}))
+        nodes = self._cluster.nodes
+        reachability = call_each(self._check_connectivity, nodes)
+        counts = call_each(self._count, nodes)
+        if self._pairs_without_drops(counts):
+            for _ in Deadline(time, _FIRST_DROP_TIMEOUT).polls(0.2):
+                counts = call_each(self._count, nodes)
+                if not self._pairs_without_drops(counts):
+                    break
         problems = [
             f"{a} is still reached by {b}" if cut else f"{a} does not reach {b}"
             for a, b, cut in self._mismatches(reachability)

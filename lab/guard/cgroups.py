@@ -210,11 +210,11 @@ def _move(pids: Collection[int], group: Path) -> None:
 
 
 def _remove_cgroup(group: Path, destination: Path) -> None:
-    deadline = time.monotonic() + _REMOVAL_TIMEOUT
-    while group.exists() and time.monotonic() < deadline:
+    for _ in Deadline(time, _REMOVAL_TIMEOUT).polls(POLL_INTERVAL):
+        if not group.exists():
+            return
         # A process that is exiting cannot be moved, and others may fork meanwhile.
-        try:
+        with suppress(OSError):
             _move([int(pid) for pid in (group / "cgroup.procs").read_text().split()], destination)
             group.rmdir()
-        except OSError:
-            time.sleep(POLL_INTERVAL)
+            return

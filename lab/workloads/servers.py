@@ -100,17 +100,17 @@ class Servers:
             ]
 
     def final(self) -> Generator[Call, Op, None]:
-        deadline = time.monotonic() + SETTLE_TIMEOUT
-        while True:
+        for _ in Deadline(time, SETTLE_TIMEOUT).polls(_SETTLE_INTERVAL):
             listed = yield Call(LIST)
             servers = [NovaServer(*fields) for fields in listed.result]
-            is_late = time.monotonic() > deadline
-            if is_late or not any(server.is_busy for server in servers):
+            if not any(server.is_busy for server in servers):
                 # Nova can release an allocation after its server has disappeared.
                 allocations = yield Call(ALLOCATIONS)
-                if is_late or set(allocations.result) <= {server.id for server in servers}:
+                if set(allocations.result) <= {server.id for server in servers}:
                     return
-            time.sleep(_SETTLE_INTERVAL)
+        # The checker needs both lists from the same moment, also if a server is still busy.
+        yield Call(LIST)
+        yield Call(ALLOCATIONS)
 
     def checkers(self) -> tuple[Checker, ...]:
         return (ServerChecker(self.name, strict=self._strict),)

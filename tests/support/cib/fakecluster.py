@@ -173,16 +173,18 @@ class Clock:
     """A fake clock that advances only in :meth:`sleep`."""
 
     def __init__(self) -> None:
-        self.time = 0.0
+        self.now = 0.0
 
-    def now(self) -> float:
-        return self.time
+    def monotonic(self) -> float:
+        return self.now
+
+    def time(self) -> float:
+        return self.now
 
     def sleep(self, seconds: float) -> None:
-        self.time += seconds
+        self.now += seconds
 
 
 def fake_timeout(seconds: float = 30.0) -> SettleTimeout:
     """Return a timeout that uses a fake clock."""
-    clock = Clock()
-    return SettleTimeout(seconds, clock.now, clock.sleep)
+    return SettleTimeout(seconds, Clock())

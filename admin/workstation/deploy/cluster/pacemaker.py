@@ -36,6 +36,7 @@ from quorate.lib.cluster.parallel import call_each
 from quorate.lib.cluster.status_codes import Code
 from quorate.lib.errors import Failed
 from quorate.lib.rc import ERR_CONFIGURED
+from quorate.lib.system.deadline import Deadline
 
 _HOLD_LIFETIME = 20 * 60
 # A long wait polls less often. That makes the wait at most 10% longer.
@@ -403,10 +404,12 @@ class Pacemaker:
         return max(0.0, min(self.timeout, deadline - time.monotonic()))
 
     def _poll(self, what: str, action: Callable[[], _Result], seconds: float) -> _Result:
-        began = time.monotonic()
-        deadline = began + seconds
+        deadline = Deadline(time, seconds)
         has_waited = False
-        while True:
+        pause = 0.0
+        for _ in deadline.polls(_POLL_INTERVAL):
+            if pause > _POLL_INTERVAL:
+                time.sleep(deadline.at_most(pause - _POLL_INTERVAL))
             asked = time.monotonic()
             try:
                 result = action()
@@ -418,14 +421,12 @@ class Pacemaker:
                 if has_waited:
                     self.progress.detail("")
                 return result
-            if (now := time.monotonic()) > deadline:
-                raise Failed(f"waited {seconds:.0f} s for {what}: {'; '.join(remaining[:4])}{self._reasons()}")
             has_waited = True
             self.progress.detail(f"waiting for {what} ({remaining[0][:160]})")
             # A slow answer means that the nodes are busy, so pause for at least as long as the query took. Otherwise
             # the nodes' backlog grows until their monitors time out, and Pacemaker restarts healthy services.
-            pause = max(now - asked, min((now - began) / 10, _LONG_POLL_INTERVAL))
-            time.sleep(max(_POLL_INTERVAL, min(pause, deadline - now)))
+            pause = max(time.monotonic() - asked, min(deadline.elapsed() / 10, _LONG_POLL_INTERVAL))
+        raise Failed(f"waited {seconds:.0f} s for {what}: {'; '.join(remaining[:4])}{self._reasons()}")
 
     def _reasons(self) -> str:
         with suppress(Failed):
