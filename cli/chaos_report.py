@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Mapping, Sequence
+from itertools import islice
 
-from rich import box
 from rich.console import Console
 from rich.markup import escape
-from rich.table import Table
 from rich.text import Text
 
+from quorate.cli.styled_table import styled_lines
 from quorate.lab.chaos.runner import Outcome
 from quorate.lab.chaos.scenario import Scenario
 from quorate.lab.checkers.base import INVALID, UNKNOWN, VALID
@@ -20,12 +19,12 @@ from quorate.lab.report.comparison import Comparison, Metric
 from quorate.lab.report.formatting import NONE, duration, seconds
 from quorate.lab.report.model import Entry, Header, Report
 from quorate.lab.report.write import build_entry
+from quorate.lib.table import aligned
 from quorate.lib.untrusted import printable
 
 _STYLES = {VALID: "green", INVALID: "bold red", UNKNOWN: "bold yellow"}
 _SYMBOLS = {VALID: "\u2713", INVALID: "\u2717", UNKNOWN: "?"}
 _TREND_STYLES = {-1: "green", 0: "", 1: "red"}
-_NON_TERMINAL_WIDTH = 200
 _SUMMARY_HEADINGS = (
     ("verdict",),
     ("failover\ntime", "limit", "workload"),
@@ -42,22 +41,18 @@ _COMPARISON_HEADINGS = (
     ("lost\nA", "\nB"),
     ("rebooted\nA", "\nB"),
 )
-_TEXT_HEADINGS = ("verdict", "workload", "A", "B")
 
 
 def print_listing(console: Console, groups: Mapping[str, Sequence[tuple[str, str]]]) -> None:
     """Print ``(name, description)`` pairs under their group headings."""
-    width = max((len(name) for lines in groups.values() for name, _ in lines), default=0)
-    for number, (heading, lines) in enumerate(groups.items()):
+    # All groups share one table, so that their descriptions begin in the same column.
+    lines = iter(aligned([pair for pairs in groups.values() for pair in pairs]))
+    for number, (heading, pairs) in enumerate(groups.items()):
         if number:
             console.print()
         console.print(Text(heading, style="bold"))
-        grid = Table.grid(padding=(0, 2))
-        grid.add_column(no_wrap=True, min_width=width)
-        grid.add_column()
-        for name, description in lines:
-            grid.add_row(Text(f"  {name}"), Text(description))
-        console.print(grid)
+        for line in islice(lines, len(pairs)):
+            console.print(Text(f"  {line}"), soft_wrap=True)
 
 
 def print_drawn(console: Console, series: str, seed: int, drawn: Sequence[Scenario]) -> None:
@@ -103,29 +98,29 @@ def print_conclusion(console: Console, report: Report) -> None:
 def _print_table(console: Console, groups: Sequence[Sequence[str]], rows: Sequence[Sequence[Text]]) -> None:
     """Print *rows*, which have a scenario's name and then a cell for each heading in *groups*.
 
-    A group of columns that does not fit the terminal begins another table, because rich would cut off the numbers.
+    A heading has one or two lines. A group of columns that does not fit the terminal begins another table.
     """
-    if not console.is_terminal:
-        console = Console(file=console.file, width=_NON_TERMINAL_WIDTH)
     headings = ["scenario", *(heading for group in groups for heading in group)]
+    upper = [Text(heading.rpartition("\n")[0], style="bold") for heading in headings]
+    lower = [Text(heading.rpartition("\n")[2], style="bold") for heading in headings]
 
-    def table(first: int, end: int) -> Table:
-        grid = Table(box=box.SIMPLE_HEAD, padding=(0, 1))
-        grid.add_column(headings[0], overflow="fold")
-        for heading in headings[first:end]:
-            grid.add_column(heading, justify="left" if heading in _TEXT_HEADINGS else "right", no_wrap=True)
-        for row in rows:
-            grid.add_row(row[0], *row[first:end])
-        return grid
+    def table(first: int, end: int) -> list[Text]:
+        return styled_lines([[row[0], *row[first:end]] for row in (upper, lower, *rows)])
 
-    unlimited = console.options.update_width(sys.maxsize)
+    tables = []
     first = end = 1
     for group in groups:
-        if end > first and console.measure(table(first, end + len(group)), options=unlimited).maximum > console.width:
-            console.print(table(first, end))
+        width = max(len(line) for line in table(first, end + len(group)))
+        if console.is_terminal and end > first and width > console.width:
+            tables.append(table(first, end))
             first = end
         end += len(group)
-    console.print(table(first, end))
+    tables.append(table(first, end))
+    for lines in tables:
+        console.print()
+        for line in lines:
+            console.print(line, soft_wrap=True)
+    console.print()
 
 
 def _summary_row(entry: Entry) -> list[Text]:

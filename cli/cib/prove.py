@@ -8,9 +8,8 @@ from dataclasses import replace
 
 import click
 from rich.console import Console
-from rich.markup import escape
 from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeElapsedColumn
-from rich.table import Table
+from rich.text import Text
 
 from quorate.cib.formats.files import refuse_overwriting, write_atomically
 from quorate.cib.prove import report
@@ -20,6 +19,7 @@ from quorate.cib.prove.invariants import NAMES, Invariants, from_topology
 from quorate.cib.prove.proof import INVALID, NO_QUORUM, UNKNOWN, VALID, CaseResult, Counterexample, Proof
 from quorate.cib.scheduler.time_limit import UNLIMITED, TimeLimit
 from quorate.cli.access import Access, cluster_options
+from quorate.cli.styled_table import styled_lines
 from quorate.lib.errors import Inconclusive, Problem
 from quorate.lib.untrusted import printable
 
@@ -175,9 +175,9 @@ def _apply_overrides(
 
 
 def _print(proof: Proof, *, table: bool, quiet: bool) -> None:
-    console = Console(width=None if Console().is_terminal else 150, soft_wrap=True)
+    console = Console(soft_wrap=True)
     if table:
-        console.print(matrix(proof))
+        _print_cases(console, proof)
     if not quiet:
         if waiting := ", ".join(proof.waiting_for_fencing):
             _print_line(console, f"not recovered while a lost node cannot be fenced: {waiting}", style="dim")
@@ -217,37 +217,35 @@ def _print_example(console: Console, example: Counterexample) -> None:
         _print_line(console, f"  scores: {'; '.join(example.scores)}", style="dim")
 
 
-def matrix(proof: Proof) -> Table:
-    """Return a table with one row per case: remaining instances, violated invariants and verdict."""
-    grid = Table(title=f"{proof.name}: active instances after each fault")
-    grid.add_column("case", overflow="fold")
-    grid.add_column("covers", justify="right")
+def _print_cases(console: Console, proof: Proof) -> None:
+    """Print a table with one row per case: remaining instances, violated invariants and verdict."""
     # Show only services that lose instances in some case, and at most eight so that the table fits a terminal.
     reduced = [name for name in proof.services if any(_lost_instances(proof, result, name) for result in proof.results)]
     shown = reduced[:8]
-    for name in shown:
-        grid.add_column(f"{escape(printable(name.removesuffix('-clone')))}\n({proof.services[name]})", justify="right")
-    for name in ("violated", "fenced", "verdict"):
-        grid.add_column(name)
+    services = [printable(name.removesuffix("-clone")) for name in shown]
+    totals = [f"({proof.services[name]})" for name in shown]
+    headings = [["", "", *services, "", "", ""], ["case", "covers", *totals, "violated", "fenced", "verdict"]]
+    rows = [[Text(heading, style="bold") for heading in line] for line in headings]
     for result in proof.results:
-        style = _STYLE[result.verdict]
-        grid.add_row(
-            escape(printable(str(result.case))),
-            str(result.weight),
-            *(_cell(proof, result, name) for name in shown),
-            " ".join(name for name in NAMES if result.violates(name)),
-            escape(printable(" ".join(result.fenced))),
-            f"[{style}]{result.verdict}[/]",
+        rows.append(
+            [
+                Text(printable(str(result.case))),
+                Text(str(result.weight)),
+                *(_cell(proof, result, name) for name in shown),
+                Text(" ".join(name for name in NAMES if result.violates(name))),
+                Text(printable(" ".join(result.fenced))),
+                Text(result.verdict, style=_STYLE[result.verdict]),
+            ]
         )
-    return grid
+    _print_line(console, f"{proof.name}: active instances after each fault")
+    for line in styled_lines(rows):
+        console.print(line)
+    console.print()
 
 
 def _lost_instances(proof: Proof, result: CaseResult, name: str) -> bool:
     return result.counts.get(name, proof.services[name]) < proof.services[name]
 
 
-def _cell(proof: Proof, result: CaseResult, name: str) -> str:
-    remaining = result.counts.get(name)
-    if remaining is None:
-        return ""
-    return f"[yellow]{remaining}[/]" if _lost_instances(proof, result, name) else str(remaining)
+def _cell(proof: Proof, result: CaseResult, name: str) -> Text:
+    return Text(str(result.counts.get(name, "")), style="yellow" if _lost_instances(proof, result, name) else "")

@@ -188,7 +188,7 @@ def test_summary_explains_unexpected_verdicts(tmp_path: Path) -> None:
     text = printed(lambda console: chaos_report.print_summary(console, entries))
     lines = {line.split()[0]: line.split() for line in text.splitlines() if line.strip()}
     assert lines["kill-galera"][1:3] == ["\u2713", "valid"]
-    assert "48.7" in lines["power-off"] or "power-off:" in lines
+    assert lines["power-off"][1:4] == ["\u2717", "invalid", "(unexpected)"]
     assert "power-off: queue-quorum is invalid: 12 acknowledged messages lost" in text
     assert "power-off: [bold]unhealthy[/bold]" in text
     assert text.splitlines()[-1] == "2 scenarios: 1 valid and 1 invalid; 1 did not pass."
@@ -214,6 +214,8 @@ def test_a_narrow_terminal_shows_every_figure(comparison: Comparison, tmp_path: 
         console = Console(file=output, force_terminal=True, color_system=None, width=width, height=25)
         chaos_report.print_summary(console, [entry])
         chaos_report.print_comparison(console, comparison)
-        return set(output.getvalue().replace("\N{BOX DRAWINGS LIGHT HORIZONTAL}", "").split())
+        rows = [line for line in output.getvalue().splitlines() if line.startswith(("scenario", "kill-"))]
+        assert max(map(len, rows)) <= width
+        return set(output.getvalue().split())
 
     assert words(80) == words(200)
