@@ -6,14 +6,14 @@ import json
 import subprocess
 import sys
 import uuid
+from unittest.mock import Mock
 
 import pytest
 from lxml import etree
 
-from quorate.agents.galera.agent import Galera
 from quorate.agents.registry import AGENTS
-from quorate.cli.agent import _parse_parameters
 from quorate.cli.main import main
+from quorate.lib.rc import SUCCESS
 
 Captured = pytest.CaptureFixture[str]
 
@@ -168,7 +168,13 @@ def test_entry_point_in_a_subprocess() -> None:
     assert done.stderr == ""
 
 
-def test_parameters_accept_both_spellings_and_values_with_dashes() -> None:
+def test_parameters_accept_both_spellings_and_values_with_dashes(
+    capsys: Captured, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    call = Mock(return_value=(SUCCESS, ""))
+    monkeypatch.setattr("quorate.cli.agent.call", call)
     arguments = ("--options", "--skip-log-bin", "--group_port=1", "--check-timeout", "2", "--peers=")
     expected = {"options": "--skip-log-bin", "group_port": "1", "check_timeout": "2", "peers": ""}
-    assert _parse_parameters(Galera, arguments) == expected
+    assert quorate(capsys, "run", "galera", "stop", *arguments)[0] == 0
+    _, _, environ, _ = call.call_args.args
+    assert {name: environ[f"OCF_RESKEY_{name}"] for name in expected} == expected

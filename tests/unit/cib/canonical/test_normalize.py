@@ -295,7 +295,6 @@ def test_equivalent_configurations_are_equal(one: str, other: str) -> None:
 @pytest.mark.parametrize(("one", "other"), DIFFERENT)
 def test_different_configurations_are_not_equal(one: str, other: str) -> None:
     assert normalize(one) != normalize(other)
-    assert normalize(one) == normalize(one)
 
 
 def test_xml_and_crmsh_text_of_a_topology_are_equivalent() -> None:

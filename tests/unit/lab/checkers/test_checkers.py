@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 from dataclasses import dataclass
 
 import pytest
@@ -43,7 +44,7 @@ class TestEveryChecker:
             assert checker.check(builder.history).value == UNKNOWN
 
     def test_checker_is_immutable(self, checker: Checker) -> None:
-        assert hash(checker) == hash(checker)
+        assert checker in {copy.copy(checker)}
         with pytest.raises(AttributeError):
             checker.name = "another"  # type: ignore[misc]
 

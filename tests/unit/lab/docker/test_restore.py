@@ -292,14 +292,15 @@ def test_a_signal_while_logs_are_collected_ends_the_suite(
 ) -> None:
     """The signal is deferred during collection, and no later step of that run would raise it."""
 
-    def collect_evidence(*arguments: object, **options: object) -> None:
+    def collect_run(*arguments: object) -> list[str]:
         signal.raise_signal(signal.SIGTERM)
+        return []
 
-    monkeypatch.setattr(run._Run, "execute", lambda *arguments: None)
-    monkeypatch.setattr(run, "_collect_evidence", collect_evidence)
+    monkeypatch.setattr(run.events, "cluster_events", lambda *arguments: [])
+    monkeypatch.setattr(run.run_logs, "collect_run", collect_run)
     monkeypatch.setattr(run.run_logs, "log_offsets", lambda target: {})
     monkeypatch.setattr(health, "wait_serving", lambda *arguments: None)
-    faults = [Scenario(name, "", FakeFault(name), workloads=()) for name in "ab"]
+    faults = [Scenario(name, "", FakeFault(name), workloads=(), steady_load=0, hold=0) for name in "ab"]
     (outcome,) = world.run_all(faults, tmp_path)
     assert outcome.interrupted
     assert outcome.error == ""

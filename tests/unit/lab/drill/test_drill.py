@@ -380,7 +380,7 @@ def test_a_foreign_cloud_fails_the_drill_before_anything_is_created(
         assert "clouds.yaml does not lead to" in (tmp_path / "out" / name).read_text()
     assert not any("add_user" in line for line in remote.lines())
     with pytest.raises(Failed, match="does not lead to"):
-        leftovers.DrillRestorer(cluster, Progress())._clean_cloud()
+        leftovers.DrillRestorer(cluster, Progress()).clean()
 
 
 @pytest.mark.parametrize("evidence", ["connection", "log", "none"])

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from itertools import permutations
 
-import pytest
-
 from quorate.lab import layout, paths
 from quorate.lab.faults import firewall
 from quorate.lab.faults.firewall import Drops, Port, dropped_packets, install_script
@@ -23,14 +21,25 @@ def test_packets_are_dropped_on_the_receiving_node() -> None:
     assert drops.rules("n1", ADDRESSES) == drops.rules("n3", ADDRESSES) == ()
 
 
-def test_a_partition_cuts_both_links_of_corosync(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(firewall.PacketFilter, "_verify", lambda _: "")
-    remote = FakeRemote(default="")
+def test_a_partition_cuts_both_links_of_corosync() -> None:
+    remote = FakeRemote().on("sh -s").on("/usr/bin/python3", "{}")
+    remote.on("iptables-save", "[3:180] -A QUORATE-CHAOS -s 172.30.77.11/32 -j DROP\n")
     cluster = fake_cluster(remote, topology=layout.read_topology(paths.LAB / "topologies" / "vip.yaml"))
     with firewall.dropping(cluster, Drops(frozenset({("n1", "n2")}))):
-        scripts = {call.node: call.stdin for call in remote.calls}
+        scripts = {call.node: call.stdin for call in remote.calls if call.line == "sh -s"}
     rules = ("-A QUORATE-CHAOS -s 172.30.77.11/32 -j DROP", "-A QUORATE-CHAOS -s 172.28.77.11/32 -j DROP")
     assert scripts == {"n2": install_script(rules).encode()}
+
+
+def test_the_counters_are_read_until_a_packet_has_been_dropped() -> None:
+    counts = iter([0, 0, 3])
+    remote = FakeRemote(default="").on("/usr/bin/python3", "{}")
+    remote.on("iptables-save", lambda _: f"[{next(counts)}:0] -A QUORATE-CHAOS -s 172.30.77.11/32 -j DROP\n", node="n2")
+    packet_filter = firewall.PacketFilter(fake_cluster(remote), Drops(frozenset({("n1", "n2")})))
+    try:
+        assert packet_filter.install() == "packets dropped: n1>n2 3"
+    finally:
+        packet_filter.remove()
 
 
 def test_the_second_link_of_corosync_has_the_next_port() -> None:

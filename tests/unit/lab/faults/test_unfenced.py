@@ -10,7 +10,9 @@ import pytest
 
 from quorate.lab.faults import unfenced
 from quorate.lab.faults.base import Injected
+from quorate.lab.faults.composed.fault import ComposedFault
 from quorate.lab.faults.helpers import wait_until
+from quorate.lab.services import Service
 from tests.support.lab.fake_cluster import fake_cluster
 from tests.support.remote import FakeRemote
 
@@ -18,9 +20,10 @@ from tests.support.remote import FakeRemote
 @pytest.mark.parametrize("problem", ["", "does not answer"])
 def test_one_failed_client_among_good_ones_is_found(problem: str, monkeypatch: pytest.MonkeyPatch) -> None:
     answers = ["", problem, ""]
-    monkeypatch.setattr(unfenced, "_new_client_problem", lambda cluster: answers.pop() if answers else "")
+    monkeypatch.setattr(unfenced, "subprocess", Mock())
+    monkeypatch.setattr(Service, "connection_problem", lambda *_: answers.pop() if answers else "")
     monkeypatch.setattr(unfenced, "_SECONDS_BETWEEN_CLIENTS", 0.01)
-    monkeypatch.setattr(type(unfenced._HANG), "inject", lambda *_: nullcontext(Injected(("n1",), "hangs")))
+    monkeypatch.setattr(ComposedFault, "inject", lambda *_: nullcontext(Injected(("n1",), "hangs")))
     machines = Mock()
     remote = FakeRemote(default="")
     with unfenced.UnfencedHang(limit=0).inject(fake_cluster(remote, machines=machines), random.Random()) as injected:

@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
-from quorate.lab.logs.run_logs import _ACTION
+from quorate.lab.logs import files, run_logs
+from quorate.lab.logs.events import PACEMAKER
+from tests.support.lab.fake_cluster import fake_cluster
+from tests.support.remote import FakeRemote
 
 
 @pytest.mark.parametrize(
@@ -20,5 +25,10 @@ from quorate.lab.logs.run_logs import _ACTION
         ("Nov 22 16:03:27.104 n2 pacemaker-schedulerd[45] (determine_online_status) \tinfo: n1 is online", False),
     ],
 )
-def test_action_lines_are_recognized(line: str, kept: bool) -> None:
-    assert bool(_ACTION.match(line)) is kept
+def test_only_action_lines_are_extracted(
+    line: str, kept: bool, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.setattr(files, "read", lambda *_: {PACEMAKER: f"{line}\n"})
+    assert run_logs.collect_run(fake_cluster(FakeRemote(["n1"], default="0")), tmp_path, {}, 0) == []
+    extracts = [path.read_text() for path in tmp_path.glob("logs/n1/actions.log")]
+    assert extracts == ([f"{line}\n"] if kept else [])

@@ -12,7 +12,7 @@ from lxml import etree
 
 from quorate.admin.node.doctor.resources import resources_on
 from quorate.admin.workstation.deploy.cib.objects import without_hold
-from quorate.admin.workstation.deploy.services.schemas import Schemas
+from quorate.admin.workstation.deploy.services import ndb_schemas
 from quorate.agents.ndb import config
 from quorate.cib.canonical.normalize import normalize
 from tests.support.deploy.machines import scheduled_stops
@@ -82,7 +82,7 @@ def test_a_data_node_restarts_with_its_management_node(workstation: Workstation)
 def test_no_service_commits_durably_with_rare_checkpoints(
     workstation: Workstation, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(Schemas, "_create_in_ndb", lambda *_: None)
+    monkeypatch.setattr(ndb_schemas, "has_tables", lambda *_: True)
     text = topology("log: /var/log/a").replace("sentinel: {}", "keystone: {}, sentinel: {}")
     deploy(workstation, text)
     events = workstation.machines.events

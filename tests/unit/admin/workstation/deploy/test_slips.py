@@ -18,7 +18,6 @@ from rich.console import Console
 from quorate.admin.workstation.deploy.cluster import baseline
 from quorate.admin.workstation.progress import ConsoleProgress
 from quorate.cib.canonical.normalize import normalize
-from quorate.cli import deploy
 from quorate.cli.main import main
 from quorate.lib.system.host import Result
 from tests.support.deploy.machines import COROSYNC, OLDER_VERSION, READS, Machine
@@ -116,7 +115,16 @@ class TestIdentity:
 
     def test_change_while_the_plan_waits(self, workstation: Workstation, monkeypatch: pytest.MonkeyPatch) -> None:
         newer = json.dumps(json.loads(workstation.machines["n1"].record) | {"revision_id": "0" * 12})
-        monkeypatch.setattr(deploy, "_confirm", lambda: setattr(workstation.machines["n1"], "record", newer))
+
+        class Terminal(io.StringIO):
+            def isatty(self) -> bool:
+                return True
+
+            def readline(self, size: int = -1, /) -> str:  # type: ignore[override]
+                workstation.machines["n1"].record = newer
+                return "yes\n"
+
+        monkeypatch.setattr("sys.stdin", Terminal())
         assert "since the plan was made" in workstation.run("deploy", GALERA_SETTING, code=2)
 
     def test_two_copies_with_the_same_revision(self, workstation: Workstation, three: Snapshot, tmp_path: Path) -> None:
