@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 from typing import Any
 
+import msgspec
 from lxml import etree
 
 from quorate.cib.canonical.normalize import configuration, normalize
@@ -20,7 +20,7 @@ from quorate.cib.plan.history_workarounds import (
     without_probe_records,
 )
 from quorate.cib.plan.merge import Version, merge_configuration, version
-from quorate.cib.plan.predict import PredictedAction, PredictedInstance, Prediction, predict
+from quorate.cib.plan.predict import Prediction, predict
 from quorate.cib.plan.reloading import Reloadable, annotate_reloadable, builtin_reloadable_parameters
 from quorate.cib.plan.risk import Risk, outage_risks, risks
 from quorate.lib.errors import Problem
@@ -129,33 +129,8 @@ def load(file: str) -> CibPlan:
             f"{file}: unsupported plan format {data['format']!r} (expected {FORMAT}); run `quorate cib plan` again"
         )
     try:
-        return _decode_plan(data)
-    except (KeyError, TypeError, ValueError, AttributeError) as error:
-        raise Problem(f"{file}: invalid plan ({type(error).__name__}: {error}); run `quorate cib plan` again") from None
-
-
-def _decode_plan(data: Mapping[str, Any]) -> CibPlan:
-    predicted = data["prediction"]
-    base = data["base"]
-    normalize(data["configuration"])  # Raises Problem if the XML is invalid.
-    return CibPlan(
-        base=Version(**{**base, "nodes": tuple(base["nodes"])}),
-        configuration=data["configuration"],
-        schema=data["schema"],
-        changes=tuple(_decode_change(change) for change in data["changes"]),
-        prediction=Prediction(
-            effects=tuple(PredictedAction(**effect) for effect in predicted["effects"]),
-            before=tuple(PredictedInstance(**instance) for instance in predicted["before"]),
-            after=tuple(PredictedInstance(**instance) for instance in predicted["after"]),
-            fenced=tuple(predicted["fenced"]),
-            recurring_changes=tuple(predicted["recurring_changes"]),
-            assumed_promotions=tuple(predicted["assumed_promotions"]),
-            stalls=tuple(predicted["stalls"]),
-        ),
-        risks=tuple(Risk(**risk) for risk in data["risks"]),
-    )
-
-
-def _decode_change(data: Mapping[str, Any]) -> Change:
-    fields = {name: value for name, value in data.items() if name != "label"}
-    return Change(**{**fields, "details": tuple(data["details"])})
+        plan = msgspec.convert(data, CibPlan)
+    except msgspec.ValidationError as error:
+        raise Problem(f"{file}: invalid plan ({error}); run `quorate cib plan` again") from None
+    normalize(plan.configuration)  # Raises Problem if the XML is invalid.
+    return plan
