@@ -45,7 +45,7 @@ SHOWN_BY = {
     "admin/node/status/": ("quorate status",),
     "admin/node/rabbitmq/": ("quorate rabbitmq",),
     "admin/workstation/bundle.py": ("quorate collect",),
-    "admin/node/recover.py": ("quorate-recover",),
+    "admin/node/recover/": ("quorate-recover",),
     "admin/installer/": ("quorate agent",),
     "admin/workstation/ndb_schema/": ("quorate ndb",),
     "agents/": ("quorate-recover", "quorate-sentinel"),
