@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -22,6 +23,7 @@ TIMEOUT = 120
 """Seconds allowed for one conversion."""
 
 CONVERTER = Path(__file__).with_name("converter.py")
+_COMMENT_OR_STRING = re.compile(r"""(?<!\S)#[^\n]*|"(?:\\.|[^"\\\n])*"|'[^'\n]*'""", re.DOTALL | re.ASCII)
 _USE_XML = "use the XML from `cibadmin --query` instead"
 
 
@@ -31,7 +33,7 @@ def read_crm(text: str, name: str) -> etree._Element:
     This runs crmsh's library in a child process, which starts no program and does not contact a cluster.
 
     Raises:
-        Problem: crmsh rejects the text. The message starts with the file *name* and the line.
+        Problem: crmsh rejects the text, or would misread a pasted character. The message has the file *name* and line.
         Unavailable: crmsh or Pacemaker's schemas are not installed, or crmsh fails or takes too long.
     """
     empty = parse_xml("<configuration><crm_config/><nodes/><resources/><constraints/></configuration>")
@@ -43,6 +45,9 @@ def read_crm(text: str, name: str) -> etree._Element:
     if "error" in answer:
         cause = " ".join(answer["error"].split())
         raise Problem(f"{name}:{answer['line']}: crmsh reports: {cause}{pasted_text_hint(text)}")
+    # crmsh takes a pasted character for a part of a name or value. Within plain quotes, such a character is intended.
+    if hint := pasted_text_hint(_COMMENT_OR_STRING.sub(lambda match: "\n" * match[0].count("\n"), text)):
+        raise Problem(f"{name}: crmsh would misread this text{hint}")
     try:
         root = parse_xml(answer["cib"], remove_blank_text=True, remove_comments=True)
     except etree.XMLSyntaxError as error:

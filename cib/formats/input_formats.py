@@ -72,7 +72,8 @@ def decode(data: bytes, name: str) -> str:
         return data.decode("utf-8-sig")
     except UnicodeDecodeError as error:
         line = data.count(b"\n", 0, error.start) + 1
-        raise Problem(f"{name}:{line}: is not UTF-8 text (byte 0x{data[error.start]:02x})") from None
+        cause = f"is not UTF-8 text (byte 0x{data[error.start]:02x})"
+        raise Problem(f"{name}:{line}: {cause}; save the file as UTF-8") from None
 
 
 def decompress(data: bytes, name: str, max_mib: int = MAX_DUMP_MIB) -> bytes:

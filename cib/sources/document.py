@@ -12,7 +12,7 @@ from quorate.cib.crmsh.reader import read_crm
 from quorate.cib.formats.input_formats import decode, read_stream, reject_tool_output
 from quorate.cib.formats.pasted import pasted_text_hint
 from quorate.cib.formats.safe_xml import parse_xml
-from quorate.cib.formats.schemas import matching_schema, schema_error
+from quorate.cib.formats.schemas import matching_schema
 from quorate.cib.formats.source_line import set_source_line
 from quorate.cib.formats.yaml_source import read_text
 from quorate.cib.generate.xml import new_cib, render_cib
@@ -88,10 +88,6 @@ def parse_document(text: str, name: str) -> Document:
             raise Problem(f"{name}: contains no configuration")
         # crmsh text does not name its schema, and may come from a cluster of any age.
         root.set("validate-with", matching_schema(root))
-        # crmsh takes a pasted character for a name, which only the schema then rejects.
-        if (hint := pasted_text_hint(text)) and (violation := schema_error(root)):
-            element, message = violation
-            raise Problem(f"{name}:{element.sourceline or 1}: does not conform to the CIB schema: {message}{hint}")
     return Document(name, root)
 
 

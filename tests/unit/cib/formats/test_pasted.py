@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from quorate.cib.sources.document import parse_document
 from quorate.cib.topology.reader import parse_topology
 from tests.support.cib.builders import cib
 from tests.support.cib.commands import run_cib
@@ -24,6 +25,8 @@ from tests.support.cib.topologies import LAB, VIP
         (LAB.replace("  ", "&nbsp;&nbsp;"), "line 2 begins with an HTML entity"),
         ("[root@n1 ~]# crm configure show\nnode 1: n1\n", "line 1 begins with a shell prompt"),
         ("node 1: n1\nprimitive p Dummy \\\n\u200b op monitor interval=10\n", "line 3 contains U+200B"),
+        ("node 1: n1\nprimitive p Dummy \\\n params\u00a0fake=17 state=/a\n", "line 3 contains U+00A0"),
+        ('node 1: n1\nprimitive p Dummy params state="#a" fake=\u201cb\u201d\n', "line 2 contains U+201C"),
         (cib().replace('id="p"', "id=\u201dp\u201d"), "line 5 contains U+201D"),
     ],
     ids=lambda value: "text" if "\n" in value else value,
@@ -47,3 +50,8 @@ def test_hint_belongs_to_the_file_that_has_the_error(write: Write) -> None:
     output = run_cib("generate", write(LAB), "--overlay", overlay).output
     assert "overlay.yaml:1: cluster.name" in output
     assert "line 1 contains U+2018" in output
+
+
+def test_crmsh_text_may_have_typographic_characters_in_comments_and_quotes() -> None:
+    text = '# \u201cours\u201d\nnode 1: n1\nprimitive p Dummy description="it\u2019s \\"ours\\" \u2013 really"\n'
+    assert parse_document(text, "c.crm").root.xpath("//primitive/@description")

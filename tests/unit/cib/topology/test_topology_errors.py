@@ -376,7 +376,7 @@ def test_missing_file(tmp_path: Path) -> None:
     [
         (b"", "t.yaml: is empty"),
         (b"# only a comment\n", "t.yaml: is empty"),
-        (b"a: b\nc: \xff\n", "t.yaml:2: is not UTF-8 text (byte 0xff)"),
+        (b"a: b\nc: \xff\n", "t.yaml:2: is not UTF-8 text (byte 0xff); save the file as UTF-8"),
         (b"a: b\nc: [\n", "t.yaml:3: invalid YAML: "),
         (b"a: b\nc: \x07\n", "t.yaml:2: invalid YAML: "),
         (b"a: &x [*x]\n", "t.yaml:1: "),
