@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import copy
 import re
+import textwrap
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from itertools import product
@@ -30,6 +32,7 @@ from quorate.cib.query.resources import Primitive, ResourceKind
 from quorate.cib.query.values import INFINITY, number
 from quorate.cib.scheduler.result import Simulation
 from quorate.cib.scheduler.runner import cold_start
+from quorate.cib.scheduler.synthetic_status import remove_element
 from quorate.cib.topology import ndb
 from quorate.cib.topology.cluster_tls import tls_of_cluster
 from quorate.cib.topology.declaration_conflicts import APACHE_UNITS
@@ -45,6 +48,10 @@ _OPERATOR_STATE = ("target-role", "is-managed", "maintenance", "maintenance-mode
 """Temporary settings. They are not imported, because every load of the topology would restore them."""
 _RETRY_LIMITS = ("migration-threshold", "failure-timeout", "start-failure-is-fatal")
 """Settings that were chosen for the old agents, and would override what the clustered agents need."""
+_MAX_LISTED = 20
+"""The most items of one kind that the notes name."""
+_SIMULATED_ALIKE = 3
+"""How many remote nodes with the same permitted resources are simulated."""
 _STORAGE_AGENTS = re.compile(r"Filesystem|LVM.*|drbd.*|iscsi|Raid1|mdraid|rbd|ZFS|crypt|.*\.mount")
 
 
@@ -87,10 +94,15 @@ def import_cib(root: etree._Element, addresses: Mapping[str, str], resolve: Call
         node["address"] = numeric(host) or resolve(host) or UNKNOWN_ADDRESS
     missing = tuple(name for name, node in importer.nodes.items() if node["address"] == UNKNOWN_ADDRESS)
     notes = tuple(" ".join(note.split()) for note in importer.notes)
-    text = "".join(f"# {note}\n" for note in notes) + _dump(importer.topology)
+    text = "".join(map(_comment, notes)) + _dump(importer.topology)
     if not missing:
         parse_topology(text, "imported topology")
     return Imported(text, notes, missing)
+
+
+def _comment(note: str) -> str:
+    lines = textwrap.wrap(note, 116, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False)
+    return "".join(f"# {line}\n" for line in lines)
 
 
 def _dump(topology: Mapping[str, Any]) -> str:
@@ -286,7 +298,7 @@ class _Importer:
 
     @cached_property
     def _cold_start(self) -> Simulation:
-        return cold_start(self.cib.root)
+        return cold_start(_with_few_remotes(self.cib))
 
     def _import_service_settings(
         self, service: dict[str, Any], resource: Primitive, result: Translation, clone: Pairs
@@ -312,14 +324,15 @@ class _Importer:
         cib = self.cib
         if not cib.fencing_enabled:
             return set()
+        if obstacle := next(filter(None, (_device_obstacle(device, cib) for device in cib.devices)), ""):
+            self.notes.append(f"fencing is set to 'existing', because {obstacle}")
+            return set()
         devices = [_device(device) for device in cib.devices]
         if cib.watchdog:
             timeout = value(cib.properties, "stonith-watchdog-timeout")
             devices.append({"name": "watchdog", "template": "watchdog", "timeout": timeout})
-        if all(map(_is_simple, cib.devices)):
-            self._set_if_valid(self.topology, "fencing", devices)
-        if self.topology["fencing"] == "existing":
-            self.notes.append("fencing is set to 'existing', because a topology cannot describe these devices exactly")
+        if error := self._set_if_valid(self.topology, "fencing", devices):
+            self.notes.append(f"fencing is set to 'existing', because the topology would be invalid: {error}")
             return set()
         for device in cib.devices:
             for name, pair in device.primitive.parameters.items():
@@ -329,11 +342,12 @@ class _Importer:
 
     def _not_imported(self, imported: set[str]) -> Iterator[str]:
         cib = self.cib
-        yield from (
-            f"resource {primitive.id} ({primitive.agent})"
-            for primitive in cib.primitives
-            if primitive.id not in imported
-        )
+        by_agent: dict[str, list[str]] = defaultdict(list)
+        for primitive in cib.primitives:
+            if primitive.id not in imported:
+                by_agent[primitive.agent].append(primitive.id)
+        for agent, ids in by_agent.items():
+            yield f"{'resource' if len(ids) == 1 else 'resources'} {_listed(ids)} ({agent})"
         for label, path in (
             ("bundles", "resources/bundle/@id"),
             ("constraints", "constraints/*/@id"),
@@ -344,7 +358,50 @@ class _Importer:
             *((name, f"{name}/*/@id") for name in ("tags", "alerts", "acls")),
         ):
             if names := dict.fromkeys(cib.configuration.xpath(path)):
-                yield f"{label} {', '.join(names)}"
+                yield f"{label} {_listed(names)}"
+
+
+def _listed(names: Iterable[str]) -> str:
+    shown = list(names)
+    if len(shown) <= _MAX_LISTED:
+        return ", ".join(shown)
+    return f"{', '.join(shown[:_MAX_LISTED])} and {len(shown) - _MAX_LISTED} more"
+
+
+def _with_few_remotes(cib: CibView) -> etree._Element:
+    """Return the CIB with only a few remote nodes of each kind, and without the others' own fence devices.
+
+    The scheduler's time grows faster than the number of nodes, and further nodes that may run the same resources do
+    not change what starts on the cluster nodes.
+    """
+    # These attributes can refer to any element, including one inside a remote node's resource.
+    if cib.configuration.xpath(".//@id-ref | acls//@reference"):
+        return cib.root
+    connections = {name for name, primitive in cib.remotes.items() if primitive.id == name and not primitive.containers}
+    permitted: dict[str, list[str]] = {name: [] for name in cib.remotes if name in connections}
+    for service in cib.services:
+        if service.id not in connections:
+            for node in connections.intersection(permitted_nodes(cib, service.id)):
+                permitted[node].append(service.id)
+    alike: dict[tuple[str, ...], list[str]] = defaultdict(list)
+    for node, services in permitted.items():
+        alike[tuple(services)].append(node)
+    # A resource stays if anything but its own location constraint refers to it.
+    references = "constraints/*[not(self::rsc_location)]/@* | .//resource_ref/@id | .//obj_ref/@id"
+    needed = set(cib.configuration.xpath(references))
+    dropped = {node for nodes in alike.values() for node in nodes[_SIMULATED_ALIKE:]} - needed
+    dropped |= {device.id for device in cib.devices if device.hosts and device.hosts <= dropped} - needed
+    root = copy.deepcopy(cib.root)
+    for path, attributes in (
+        ("resources/primitive", ("id",)),
+        ("nodes/node", ("uname",)),
+        ("constraints/rsc_location", ("rsc", "node")),
+        ("fencing-topology/fencing-level", ("target",)),
+    ):
+        for element in root.findall(f"configuration/{path}"):
+            if any(element.get(attribute) in dropped for attribute in attributes):
+                remove_element(element)
+    return root
 
 
 def _take_declaration(result: Translation) -> dict[str, Any]:
@@ -371,13 +428,20 @@ def _settings(pairs: Pairs, *skipped: str) -> dict[str, str]:
     return {name: pair.value for name, pair in pairs.items() if name not in omitted and not pair.conditional}
 
 
-def _is_simple(device: Device) -> bool:
-    """Whether *device* has a static host list, and no rule or operation that its topology entry would lose."""
+def _device_obstacle(device: Device, cib: CibView) -> str:
+    """Return what the topology's entry for *device* would lose, or ""."""
     resource = device.primitive
-    special = any(
-        operation.on_fail or operation.parameters or not operation.enabled for operation in resource.operations
-    )
-    return bool(device.hosts) and not special and resource.element.find("instance_attributes/rule") is None
+    if not device.hosts:
+        return f"{device.id} has no static list of the nodes that it can fence"
+    if remotes := sorted(name for name in device.hosts if name in cib.remotes):
+        return f"{device.id} fences the remote node {remotes[0]}, and only cluster nodes are imported"
+    if resource.element.find("instance_attributes/rule") is not None:
+        return f"the parameters of {device.id} depend on rules"
+    for operation in resource.operations:
+        # A topology gives each operation of a device on-fail=ignore.
+        if operation.on_fail not in ("", "ignore") or operation.parameters or not operation.enabled:
+            return f"the {operation.name} operation of {device.id} is disabled, or has its own on-fail or parameters"
+    return ""
 
 
 def _device(device: Device) -> dict[str, Any]:

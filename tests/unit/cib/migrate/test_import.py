@@ -8,6 +8,7 @@ import pytest
 import yaml
 
 from quorate.cib.canonical.normalize import normalize
+from quorate.cib.migrate import importer
 from quorate.cib.migrate.importer import Imported, import_cib
 from quorate.cib.migrate.target import find_switches, switched
 from quorate.cib.plan.crmsh_update import render_update
@@ -16,6 +17,7 @@ from quorate.cib.query.cluster import read_cib
 from quorate.cib.sources.document import document_of, document_of_text, parse_document
 from quorate.lab import paths
 from quorate.lib.errors import Problem
+from tests.support.cib.topologies import changed
 
 NODES = "node 1: n1\nnode 2: n2\nnode 3: n3\n"
 HOSTS = {"n1": "10.0.0.1", "n2": "10.0.0.2", "n3": "10.0.0.3", "db1": "10.1.0.1"}
@@ -216,3 +218,32 @@ def test_a_load_does_not_add_a_second_resource_for_a_service() -> None:
 def test_active_active_cinder_volume_keeps_its_instances(meta: str, expected: str) -> None:
     services = topology(f"primitive cinder-volume systemd:cinder-volume\nclone c cinder-volume {meta}\n")["services"]
     assert services["cinder-volume"]["meta"] == {"clone-max": expected}
+
+
+BMCS = {"name": "ipmi", "template": "ipmi", "hosts": {"n[1-3]": "10.9.0.[1-3]"}, "parameters": {"username": "fence"}}
+
+
+def test_generated_fence_devices_are_imported_unchanged() -> None:
+    current = document_of_text(changed(fencing=[BMCS], levels=[{"devices": [["ipmi-{node}"]]}]), "topology").root
+    text = import_cib(current, {}, HOSTS.__getitem__).text
+    assert [device["name"] for device in yaml.safe_load(text)["fencing"]] == ["ipmi-n1", "ipmi-n2", "ipmi-n3"]
+    new = document_of_text(text, "topology")
+    assert normalize(current).settings.items() <= normalize(update(current, new.root, new.implied).cib).settings.items()
+
+
+def test_the_note_says_why_a_fence_device_is_not_imported() -> None:
+    result = imported("primitive f stonith:fence_apc params pcmk_host_list=n1 op monitor interval=1h on-fail=stop")
+    assert "the monitor operation of f" in result.notes[0]
+
+
+def test_many_remote_nodes_enlarge_neither_the_simulation_nor_the_notes(monkeypatch: pytest.MonkeyPatch) -> None:
+    simulated = []
+    cold_start = importer.cold_start
+    monkeypatch.setattr(importer, "cold_start", lambda root: simulated.append(read_cib(root)) or cold_start(root))
+    remote_bmcs = {"name": "bmc", "template": "ipmi", "hosts": {"c[1-99]": "198.51.100.[1-99]"}}
+    text = changed(fencing=[BMCS, remote_bmcs], remotes=[{"name": "c[1-99]"}])
+    result = import_cib(document_of_text(text, "topology").root, {}, HOSTS.__getitem__)
+    assert "galera" in yaml.safe_load(result.text)["services"]
+    assert [(len(cib.remotes), len(cib.devices)) for cib in simulated] == [(3, 6)]
+    assert len(result.notes) < 10
+    assert max(map(len, result.text.splitlines())) <= 120
