@@ -20,6 +20,8 @@ def check_addresses(topology: Topology, items: Mapping[str, Entry]) -> None:
     for section, owner, text in _addresses(topology, items):
         host = canonical_host(text)
         fault = _fault(host, local=local)
+        if section == "fencing" and re.fullmatch(r"([\w.-]+|\[.+\]):\d+", text) and fault:
+            fault = "includes a port; set the parameter 'ipport' instead"
         # Several nodes can be behind one BMC address. The lint rule fencing-shared-target checks that case.
         other = owners.get(host, owner) if section == "fencing" else owners.setdefault(host, owner)
         if fault or other != owner:
@@ -55,6 +57,8 @@ def _fault(host: str, *, local: bool) -> str:
     try:
         address = ipaddress.ip_address("127.0.0.1" if host == "localhost" else host)
     except ValueError:
+        if re.fullmatch(r"[\w.-]+", host) is None:
+            return "is not a host name or an IP address; write it without a scheme, port, path or space"
         return "is not an IP address" if re.fullmatch(r"[0-9.]+", host) else ""
     if address.is_unspecified or address.is_multicast or host == "255.255.255.255":
         return "is not the address of a single host"

@@ -40,11 +40,13 @@ NO_FENCING_WARNING = (
 class Fencing:
     """The fencing configuration. *watchdog* is ``stonith-watchdog-timeout``, or empty without watchdog fencing.
 
+    *watchdog_name* is the ``name`` of the watchdog's entry.
     *existing* means that the cluster has devices which the topology does not describe.
     """
 
     devices: tuple[FencingDevice, ...] = ()
     watchdog: str = ""
+    watchdog_name: str = ""
     existing: bool = False
 
     @property
@@ -66,7 +68,7 @@ def read_fencing(entry: Entry, members: tuple[str, ...], remotes: tuple[str, ...
     nodes = (*members, *remotes)
     node_order = {name: number for number, name in enumerate(nodes)}
     devices: dict[str, FencingDevice] = {}
-    watchdog = ""
+    watchdog = watchdog_name = ""
     for element in elements:
         items = keys.DEVICE.read(element)
         template = _read_template(items, element)
@@ -76,6 +78,7 @@ def read_fencing(entry: Entry, members: tuple[str, ...], remotes: tuple[str, ...
                     "only one watchdog is allowed, because its timeout is cluster-wide"
                 )
             watchdog = _read_watchdog_timeout(items)
+            watchdog_name = identifier(items["name"])
             continue
         for device in _read_devices(element, items, node_order, template):
             if device.name in devices:
@@ -89,7 +92,7 @@ def read_fencing(entry: Entry, members: tuple[str, ...], remotes: tuple[str, ...
         raise entry.place.problem(
             f"no device can fence node {uncovered[0]!r}; add it to the 'nodes' or 'hosts' of a device"
         )
-    return Fencing(tuple(devices.values()), watchdog)
+    return Fencing(tuple(devices.values()), watchdog, watchdog_name)
 
 
 def _read_template(items: dict[str, Entry], entry: Entry) -> Template | str | None:
@@ -125,7 +128,6 @@ def _read_watchdog_timeout(items: dict[str, Entry]) -> str:
     for key, item in items.items():
         if key not in ("name", "template", "timeout"):
             raise item.place.problem("is not allowed with 'template: watchdog'")
-    identifier(items["name"])
     if "timeout" not in items:
         return WATCHDOG_DEFAULT
     timeout = options.TIME.check(items["timeout"])

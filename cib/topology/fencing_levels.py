@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Mapping
+from typing import NamedTuple
 
 from quorate.cib.formats.yaml_source import Entry, suggest
 from quorate.cib.generate.model import GeneratedLevel, TargetKind
@@ -18,17 +19,30 @@ _PLAIN = re.compile(r"[A-Za-z0-9_-]+")
 _PATTERN = re.compile(r"[!#-&(-\[\]-~]+")
 
 
+class _Device(NamedTuple):
+    """A device's id in the CIB, and the nodes that it can fence."""
+
+    id: str
+    targets: frozenset[str]
+
+
 def read_levels(entry: Entry, nodes: tuple[str, ...], fencing: Fencing) -> tuple[GeneratedLevel, ...]:
     """Return the fencing levels. Each device must exist and, if the target is a named node, be able to fence it."""
     levels: list[GeneratedLevel] = []
     seen: set[tuple[TargetKind, str, str]] = set()
+    known_nodes = dict.fromkeys(nodes)
+    usable = {device.name: _Device(device.name, frozenset(device.nodes)) for device in fencing.devices}
+    if fencing.watchdog:
+        # Pacemaker knows the watchdog only by its own name for it.
+        usable[WATCHDOG] = _Device(WATCHDOG, frozenset(nodes))
+        usable.setdefault(fencing.watchdog_name, usable[WATCHDOG])
     for element in entry.sequence("a list of targets with their devices"):
         items = keys.LEVEL.read(element)
-        for kind, attribute, target, source in _read_targets(element, items, nodes):
+        for kind, attribute, target, source in _read_targets(element, items, known_nodes):
             if (kind, attribute, target) in seen:
                 raise source.place.problem(f"fencing levels for {target!r} are defined twice")
             seen.add((kind, attribute, target))
-            for index, devices in enumerate(_read_device_lists(items["devices"], kind, target, fencing), start=1):
+            for index, devices in enumerate(_read_device_lists(items["devices"], kind, target, usable), start=1):
                 levels.append(
                     GeneratedLevel(kind=kind, target=target, index=index, devices=devices, attribute=attribute)
                 )
@@ -36,7 +50,7 @@ def read_levels(entry: Entry, nodes: tuple[str, ...], fencing: Fencing) -> tuple
 
 
 def _read_targets(
-    element: Entry, items: dict[str, Entry], nodes: tuple[str, ...]
+    element: Entry, items: dict[str, Entry], nodes: Collection[str]
 ) -> Iterator[tuple[TargetKind, str, str, Entry]]:
     """Yield (kind, attribute name, target, source entry) for each target. The default is every node."""
     given = [key for key in ("nodes", "pattern", "attribute") if key in items]
@@ -77,8 +91,9 @@ def _read_plain(entry: Entry) -> str:
     return text
 
 
-def _read_device_lists(entry: Entry, kind: TargetKind, target: str, fencing: Fencing) -> Iterator[tuple[str, ...]]:
-    targets_by_device = {device.name: frozenset(device.nodes) for device in fencing.devices}
+def _read_device_lists(
+    entry: Entry, kind: TargetKind, target: str, usable: Mapping[str, _Device]
+) -> Iterator[tuple[str, ...]]:
     levels = entry.sequence("a list of levels, each a list of devices")
     if not levels:
         raise entry.place.problem("must list at least one level")
@@ -88,16 +103,13 @@ def _read_device_lists(entry: Entry, kind: TargetKind, target: str, fencing: Fen
             name = item.string("the name of a device").replace(
                 "{node}", target if kind == TargetKind.NODE else "{node}"
             )
-            if name == WATCHDOG and fencing.watchdog:
-                names.append(name)
-                continue
-            if name not in targets_by_device:
-                raise item.place.problem(f"unknown fencing device {name!r}{suggest(name, targets_by_device)}")
-            if kind == TargetKind.NODE and target not in targets_by_device[name]:
+            if name not in usable:
+                raise item.place.problem(f"unknown fencing device {name!r}{suggest(name, usable)}")
+            if kind == TargetKind.NODE and target not in usable[name].targets:
                 raise item.place.problem(f"{name} cannot fence {target}")
-            if name in names:
+            if usable[name].id in names:
                 raise item.place.problem(f"{name!r} is listed twice")
-            names.append(name)
+            names.append(usable[name].id)
         if not names:
             raise element.place.problem("must list at least one device")
         yield tuple(names)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import NamedTuple
@@ -11,7 +11,7 @@ from quorate.agents.compute.setting import HostSetting
 from quorate.agents.registry import SERVICE_AGENTS
 from quorate.agents.sentinel.agent import Sentinel
 from quorate.cib.formats.duration import milliseconds
-from quorate.cib.formats.yaml_source import suggest
+from quorate.cib.formats.yaml_source import Place, suggest
 from quorate.cib.generate.model import GeneratedLevel, GeneratedOperation, GeneratedPrimitive, OrderKind, Pairs
 from quorate.cib.pacemaker.quorum import two_node
 from quorate.cib.topology.extra import Fragment
@@ -327,6 +327,7 @@ class Topology:
     *options* includes Quorate's defaults. *resource_defaults* holds only the file's values, because Quorate's resource
     defaults depend on whether the sentinel is included.
     *implied* names the generated properties, resource defaults and order constraints that the file does not state.
+    *places* has the position of each key under ``services``, ``frontend`` and ``config``, by its dotted path.
     """
 
     name: str
@@ -349,6 +350,11 @@ class Topology:
     fencing_enabled: bool = True
     implied: frozenset[str] = field(default=frozenset(), compare=False)
     warnings: tuple[str, ...] = field(default=(), compare=False)
+    places: Mapping[str, Place] = field(default_factory=dict, compare=False, repr=False)
+
+    def problem(self, key: str, message: str) -> Problem:
+        """Return the error for the dotted *key*. It names the file and the line if a file states that key."""
+        return self.places[key].problem(message) if key in self.places else Problem(f"{key}: {message}")
 
     @property
     def declared(self) -> tuple[Service, ...]:

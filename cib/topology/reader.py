@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
 from quorate.cib.formats import secret, yaml_source
-from quorate.cib.formats.yaml_source import Entry, suggest
+from quorate.cib.formats.yaml_source import Entry, Place, suggest
 from quorate.cib.generate.model import OrderKind, Pairs
 from quorate.cib.pacemaker import options
 from quorate.cib.pacemaker.quorum import VOTING_SERVICES, no_majority_message
@@ -18,6 +18,7 @@ from quorate.cib.topology.declaration_conflicts import check_declarations
 from quorate.cib.topology.dns import read_dns
 from quorate.cib.topology.extra import Fragment, read_extra
 from quorate.cib.topology.fencing import NO_FENCING_WARNING, Fencing, read_fencing
+from quorate.cib.topology.fencing_checks import check_fencing
 from quorate.cib.topology.fencing_levels import read_levels
 from quorate.cib.topology.fencing_templates import WATCHDOG_TIMEOUT
 from quorate.cib.topology.frontend import read_frontend
@@ -139,11 +140,19 @@ def _read_root(root: Entry, default_tls: TlsMode) -> Topology:
             *resource_warnings,
             *missing_tls_warnings(root, tls),
         ),
+        places=dict(_places({key: items[key] for key in ("services", "frontend", "config") if key in items})),
     )
     check_addresses(topology, items)
+    check_fencing(topology, items["fencing"])
     check_declarations(topology, items)
     check_unique_ids(topology, root.place.file)
     return topology
+
+
+def _places(items: dict[str, Entry], prefix: str = "") -> Iterator[tuple[str, Place]]:
+    for key, item in items.items():
+        yield f"{prefix}{key}", item.place
+        yield from _places(item.items, f"{prefix}{key}.")
 
 
 def _read_all_resources(

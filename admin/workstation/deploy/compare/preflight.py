@@ -14,12 +14,12 @@ from quorate.admin.node.doctor.node import Request
 from quorate.admin.node.doctor.resources import QUORATE, REMOTE, Resource
 from quorate.admin.workstation.cluster import Cluster
 from quorate.admin.workstation.deploy import shell
-from quorate.admin.workstation.deploy.compare.fence_timeouts import too_slow
 from quorate.admin.workstation.deploy.nodes.survey import Facts
 from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.agents import registry
 from quorate.agents.sentinel.act.isolation import LIST_BLOCKS, blocks_in_force
 from quorate.cib.formats import duration
+from quorate.cib.topology.fencing_checks import too_slow
 from quorate.cib.topology.model import FencingDevice, Topology
 from quorate.cib.topology.placement import Nodes, allowed_nodes
 from quorate.lib.cluster.crm_mon import ClusterStatus

@@ -14,13 +14,14 @@ from functools import partial
 
 from lxml import etree
 
-from quorate.admin.workstation.deploy.compare.fence_timeouts import fencing_timeouts
+from quorate.admin.workstation.deploy.compare.fence_timeouts import fencing_timeouts, values_of
 from quorate.admin.workstation.deploy.nodes.survey import Facts
 from quorate.cib.formats.duration import milliseconds
 from quorate.cib.query.cluster import CibView, read_cib
 from quorate.cib.query.fencing import Device
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.values import boolean
+from quorate.cib.topology.fencing_checks import sbd_disks, watchdog_fault
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.cluster.remote import Remote
 from quorate.lib.errors import Problem
@@ -150,8 +151,6 @@ def _read_settings(node: str, text: str) -> dict[str, str]:
 
 
 def _check_watchdog(view: CibView, setups: Mapping[str, SbdSetup]) -> None:
-    if view.no_quorum_policy == "ignore":
-        raise _refusal("watchdog fencing relies on quorum, which no-quorum-policy=ignore disregards", "Remove it")
     shortest = min((setup.watchdog_timeout for setup in setups.values()), default=0)
     # With a negative value, the node that fences waits for twice its own watchdog's timeout.
     wait_ms = milliseconds(value(view.properties, "stonith-watchdog-timeout")) or 2000 * shortest
@@ -162,13 +161,12 @@ def _check_watchdog(view: CibView, setups: Mapping[str, SbdSetup]) -> None:
         if wait_ms < 2000 * setup.watchdog_timeout:
             cause = f"{node} could still run after the watchdog's timeout of {wait_ms / 1000:g} s"
             raise _refusal(cause, f"Set it to twice SBD_WATCHDOG_TIMEOUT, which is {2 * setup.watchdog_timeout}s")
-    if wait_ms >= (milliseconds(value(view.properties, "stonith-timeout")) or 60_000):
-        cause = f"fencing would time out during the watchdog's timeout of {wait_ms / 1000:g} s"
-        raise _refusal(cause, "Raise cluster.options.stonith-timeout")
+    if fault := watchdog_fault(values_of(view.properties), wait_ms):
+        raise _refusal(*fault)
 
 
 def _check_disks(device: Device, setups: Mapping[str, SbdSetup], timeout: float) -> None:
-    disks = sorted(filter(None, map(str.strip, (value(device.primitive.parameters, "devices") or "").split(","))))
+    disks = sbd_disks(values_of(device.primitive.parameters))
     if not disks:
         raise _refusal(f"{device.id} names no disk", "Set its parameter 'devices'")
     first_seen: dict[str, tuple[str, DiskHeader]] = {}

@@ -40,7 +40,7 @@ def with_parameters(parameters: str, **sections: str) -> str:
         (14.1, with_parameters("privlvl: operator"), "a reboot would take about 80 s, but Pacemaker gives up after 60"),
         (14.1, with_parameters("privlvl: operator"), "the parameter 'cipher'"),
         (1, with_parameters("delay: 50"), "about 64 s"),
-        (1, with_parameters("power_wait: 30"), "about 70 s"),
+        (1, with_parameters("power_wait: 27"), "about 64 s"),
         (3, with_parameters("pcmk_reboot_timeout: 20s"), "gives up after 20 s"),
         (3, described(cluster="{options: {stonith-timeout: 20s}}"), "gives up after 20 s"),
         (25, with_parameters("cipher: 3, pcmk_reboot_timeout: 300s"), "operations.monitor.timeout"),
