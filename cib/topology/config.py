@@ -14,6 +14,8 @@ from quorate.cib.topology.names import parameter_name, plain_value, section_name
 from quorate.lib.redact import is_secret
 
 _NOVA_PURGE = "nova-purge-days"
+_MAY_BE_EMPTY = ("openstack", "galera")
+"""The sections in whose files an empty value clears an option's default."""
 
 
 def read_config(entry: Entry) -> Config:
@@ -70,7 +72,8 @@ def _settings(entry: Entry, path: tuple[str, ...], depth: int) -> Iterator[tuple
         for key, item in entry.mapping().items():
             yield from _settings(item, (*path, read_name(item, key)), depth - 1)
         return
-    value = plain_value(entry)
+    is_empty = path[0] in _MAY_BE_EMPTY and not entry.scalar()
+    value = "" if is_empty else plain_value(entry)
     # In Corosync, "token" means a packet and not a secret. Options such as token_retransmit are times and counts.
     is_about_totem = path[0] == "corosync" and path[-1].startswith("token")
     if not is_about_totem and is_secret(path[-1], value):

@@ -86,9 +86,7 @@ def read_frontend(
         addresses=tuple((name, dict(resource.primitives[0].parameters)["ip"]) for name, resource in addresses.items()),
         ports=_read_ports(items["ports"], services) if "ports" in items else (),
         names=tuple(_matching(name, r"[A-Za-z0-9.-]+", "a DNS name") for name in names),
-        certificate=_matching(items["certificate"], r"/[\w./+@-]+", "an absolute path")
-        if "certificate" in items
-        else "",
+        certificate=_certificate(items["certificate"]) if "certificate" in items else "",
         serves=serves,
     )
     return frontend, tuple(resources), tuple(warnings)
@@ -105,6 +103,13 @@ def _check_keys(entry: Entry, kind: str, *, proxied: bool) -> None:
             raise item.place.problem("requires the kind round-robin or local; a virtual IP needs only a static record")
         if not proxied and (key in ("ports", "certificate") or (key, kind) == ("kind", "local")):
             raise item.place.problem("requires HAProxy; remove 'haproxy: false'")
+
+
+def _certificate(entry: Entry) -> str:
+    path = _matching(entry, r"/.+", "an absolute path")
+    if other := re.search(r"[^\w./+@-]", path):
+        raise entry.place.problem(f"contains {other[0]!r}; use a path with only letters, digits and _-./+@")
+    return path
 
 
 def _matching(entry: Entry, pattern: str, expected: str) -> str:

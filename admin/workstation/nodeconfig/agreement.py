@@ -33,7 +33,9 @@ def check(site: Site) -> None:
     """Raise Problem for the first parameter or setting that would reach only the CIB, or only a file."""
     for setting, value, parameter, expected in _repeated_settings(site):
         if value.rstrip("/") != expected.rstrip("/"):
-            raise Problem(f"{setting}: the agent uses {expected}; remove this setting, and set {parameter} instead")
+            raise site.topology.problem(
+                setting, f"the agent uses {expected}; remove this setting, and set {parameter} instead"
+            )
     _require_default_file("frontend.haproxy", site.proxy_parameters, haproxy.CONFIGURATION)
     _require_default_file(f"resources.{site.cache_name}", site.cache_parameters, memcached.CONFIGURATION)
     for service in site.topology.services:

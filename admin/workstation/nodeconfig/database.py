@@ -29,6 +29,7 @@ ACCOUNTS = "/etc/quorate/accounts.sql"
 DURABLE_COMMIT = "/etc/quorate/durable-commit.sql"
 GALERA_OPTIONS = "/etc/mysql/mariadb.conf.d/60-quorate.cnf"
 
+_CAUSAL_READS = "SET SESSION wsrep_sync_wait = 1"
 _DEBIAN_SOCKET = "/run/mysqld/mysqld.sock"
 _UNCONFIGURED_DATABASES = {"nova": ("nova_cell0",)}
 """Databases that a project uses although no configuration section names them."""
@@ -111,8 +112,16 @@ def _galera_options(site: Site, galera: Deployed, host: Host, secrets: Secrets) 
             name, _, value = option.partition("=")
             if name.strip():
                 provider_options[name.strip()] = value.strip()
+    names_in_use = {name.removeprefix("loose_") for name in settings}
+    # A second init_connect line would also replace the first.
+    init_connect = ""
+    if "wsrep_sync_wait" not in names_in_use:
+        statements = (_CAUSAL_READS, settings.pop("init_connect", ""), settings.pop("loose_init_connect", ""))
+        init_connect = "; ".join(statement.rstrip("; ") for statement in statements if statement)
     return render_template(
         "galera.cnf",
+        init_connect=init_connect,
+        resets_plugins="plugin_load" in names_in_use,
         site=site,
         galera=galera,
         host=host,

@@ -9,10 +9,9 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 
-from quorate.admin.workstation.nodeconfig import quoting
+from quorate.admin.workstation.nodeconfig import policies, quoting
 from quorate.admin.workstation.nodeconfig.quoting import Unquotable
 from quorate.admin.workstation.nodeconfig.site import Deployed, Site
-from quorate.lib.errors import Problem
 from quorate.lib.system.addresses import numeric
 
 Format = Callable[[str], str]
@@ -40,10 +39,12 @@ def check(site: Site) -> None:
         try:
             write(text)
         except Unquotable as reason:
-            raise Problem(f"{place}: {reason}") from None
+            raise site.topology.problem(place, str(reason)) from None
     for keyword in site.config.options("haproxy"):
         if _HAPROXY_SECTIONS.fullmatch(keyword):
-            raise Problem(f"config.haproxy.{keyword}: would begin another section; use only keywords of 'global'")
+            raise site.topology.problem(
+                f"config.haproxy.{keyword}", "would begin another section; use only keywords of 'global'"
+            )
 
 
 def _parameters(site: Site) -> Iterator[Use]:
@@ -83,6 +84,8 @@ def _settings(site: Site) -> Iterator[Use]:
         yield place, text, _SETTINGS[path[0]]
         if path[:2] == ("openstack", "keystone") and path[-1] == "key_repository":
             yield place, text, _key_directory
+        if path[0] == "openstack" and path[1] in policies.RULES and path[2:] == ("oslo_policy", "policy_dirs"):
+            yield place, text, _policy_directory
         if path[0] == "galera" and path[-1].replace("-", "_") == "wsrep_sst_receive_address":
             # The host in this address becomes a part of the variable sockopt, which Galera's SST script passes to the
             # shell's eval.
@@ -115,6 +118,12 @@ def _socket(text: str) -> str:
 def _key_directory(text: str) -> str:
     if "$" in text:
         raise Unquotable("contains '$', so Keystone would look for the keys in another place; write the path in full")
+    return text
+
+
+def _policy_directory(text: str) -> str:
+    if not text or "$" in text:
+        raise Unquotable("must name a directory without '$', because the hypervisors' policy is installed there")
     return text
 
 

@@ -13,6 +13,7 @@ from quorate.lib.errors import Problem
 CONFIGURATION = "/etc/memcached.conf"
 _DEFAULT_PORT = "11211"
 _KEYSTONE_MODULE = "quorate_keystone_cache"
+_ENCRYPTING_PROXY = f"{_KEYSTONE_MODULE}.Encrypted"
 _DEAD_RETRY = "30"
 """Seconds for which a client avoids a server that did not respond. Each retry of a lost node delays one request."""
 
@@ -48,9 +49,15 @@ def keystone_options(site: Site, secrets: Secrets) -> dict[str, str]:
         "expiration_time": "30",
         # Encrypt the cache entries, because oslo.cache supports SASL and TLS only with clients that stall or fail while
         # a server is down.
-        "proxies": f"{_KEYSTONE_MODULE}.Encrypted",
+        "proxies": _ENCRYPTING_PROXY,
         "quorate_secret_key": secrets.password("keystone-cache-key", forbidden="\\\"'$"),
     }
+
+
+def with_encryption(proxies: str) -> str:
+    """Return Keystone's list of *proxies* with the encrypting one first, which puts it next to the backend."""
+    names = (_ENCRYPTING_PROXY, *map(str.strip, proxies.split(",")))
+    return ",".join(dict.fromkeys(filter(None, names)))
 
 
 def authtoken_options(site: Site, secrets: Secrets) -> dict[str, str]:

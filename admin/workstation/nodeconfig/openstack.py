@@ -267,6 +267,8 @@ def _sections(site: Site, host: Host, services: list[Deployed], secrets: Secrets
     for (section, option), name in declarations.shared_secrets(site, project).items():
         sections[section][option] = secrets.shared_key(name)
     _merge(sections, site.config.sections("openstack", project))
+    if project == "keystone" and site.cache_hosts:
+        sections["cache"]["proxies"] = memcached.with_encryption(sections["cache"]["proxies"])
     return sections
 
 

@@ -37,5 +37,7 @@ def files(site: Site, services: Sequence[Deployed]) -> Iterator[ConfigFile]:
         return
     content = render_template("policy.yaml", rules=rules)
     names = tuple(service.name for service in services)
+    # The operator's policy_dirs replaces oslo.policy's default.
+    policy_dir = site.config.options("openstack", services[0].project, "oslo_policy").get("policy_dirs") or "policy.d"
     for directory in sorted({PurePosixPath(service.parameters["config"]).parent for service in services}):
-        yield ConfigFile(f"{directory}/policy.d/60-quorate.yaml", content, read_by=names)
+        yield ConfigFile(str(directory / policy_dir / "60-quorate.yaml"), content, read_by=names)

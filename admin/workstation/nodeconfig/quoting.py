@@ -19,6 +19,7 @@ MariaDB reads 4096 bytes at a time, and takes the rest of a longer line for anot
 """
 _COROSYNC_LIMIT = 400
 """The maximum length of a value in corosync.conf. Corosync refuses a line of 512 bytes."""
+_HAPROXY_ARGUMENT = re.compile(r"""(?P<quoted>"[^"]*"|'[^']*')(?!\S)|\S+""")
 _OSLO_REFERENCE = re.compile(r"\$\$|\$([a-z_][\w.]*)", re.IGNORECASE)
 _COMMON_OSLO_REFERENCES = ("my_ip", "host", "state_path", "instances_path", "pybasedir", "bindir")
 """The options to which the projects' installation guides and sample files refer."""
@@ -68,8 +69,14 @@ def haproxy_word(text: str) -> str:
 
 
 def haproxy_words(text: str) -> str:
-    """Return each word of *text* as one argument for haproxy.cfg."""
-    return " ".join(haproxy_word(word) if set(word) & set("#\\\"'$") else word for word in text.split(" "))
+    """Return each word of *text*, or each group of words between a pair of quotes, as one argument for haproxy.cfg."""
+    return _HAPROXY_ARGUMENT.sub(_haproxy_argument, text)
+
+
+def _haproxy_argument(match: re.Match[str]) -> str:
+    if match["quoted"] is not None:
+        return haproxy_word(match["quoted"][1:-1])
+    return haproxy_word(match[0]) if set(match[0]) & set("#\\\"'$") else match[0]
 
 
 def oslo_value(text: str) -> str:

@@ -86,9 +86,11 @@ class Secrets:
 
     def password(self, name: str, *, forbidden: str = "") -> str:
         """Return one line of printable ASCII. *forbidden* are characters that its file format cannot represent."""
-        value = self._get(name, secrets.token_hex(32).encode()).rstrip(b"\r\n").decode("ascii", "replace")
+        value = self._get(name, secrets.token_hex(32).encode()).rstrip(b"\r\n").decode("utf-8-sig", "replace")
         if re.fullmatch(r"[!-~]([ -~]*[!-~])?", value) is None:
-            raise self.problem(name, "must be one line of printable ASCII, without spaces at either end")
+            raise self.problem(
+                name, "must be one line of printable ASCII, saved as UTF-8, without spaces at either end"
+            )
         if set(value) & set(forbidden):
             raise self.problem(name, f"must not contain any of these characters: {' '.join(forbidden)}")
         return value

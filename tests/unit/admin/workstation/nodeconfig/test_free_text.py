@@ -7,8 +7,10 @@ import re
 
 import pytest
 
+from quorate.admin.workstation.nodeconfig.database import GALERA_OPTIONS
 from quorate.admin.workstation.nodeconfig.installer import install_script
 from quorate.admin.workstation.nodeconfig.quoting import Unquotable
+from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.agents.registry import load
 from quorate.lib.errors import Problem
 from tests.support.rendered_files import HAPROXY, NOVA, files, rendered
@@ -67,8 +69,16 @@ def nested(place: str, value: str) -> dict[str, str]:
     ids=lambda text: text[:50],
 )
 def test_the_refusal_names_the_place(place: str, value: str) -> None:
-    with pytest.raises(Problem, match=f"^{re.escape(place)}: "):
+    with pytest.raises(Problem, match=rf"^(topology:\d+: )?{re.escape(place)}: "):
         rendered(**{"services": SERVICES} | nested(place, value))
+
+
+@pytest.mark.parametrize(
+    "config", ["{rabbitmq: {cluster_name: 'a#b'}}", "{galera: {port: 1}}", "{haproxy: {peers: a}}"]
+)
+def test_the_refusal_of_a_setting_names_the_file_and_the_line(config: str) -> None:
+    with pytest.raises(Problem, match=r"^topology:\d+: config\."):
+        rendered(config=config)
 
 
 @pytest.mark.parametrize("service", ["galera", "ndb-sql", "rabbitmq", "nova-api", "nova-conductor", "dashboard"])
@@ -112,7 +122,7 @@ def test_the_port_of_memcached_reaches_the_server_and_its_clients(sections: dict
 
 
 def test_memcached_and_its_agent_cannot_disagree() -> None:
-    with pytest.raises(Problem, match=r"^config\.memcached\.port: .*resources\.cache\.parameters\.port"):
+    with pytest.raises(Problem, match=r"^topology:\d+: config\.memcached\.port: .*resources\.cache\.parameters\.port"):
         rendered(resources=CACHE % "{}", config="{memcached: {port: 11311}}")
     with pytest.raises(Problem, match=r"^resources\.cache\.parameters\.config: "):
         rendered(resources=CACHE % "{config: /etc/other.conf}")
@@ -131,3 +141,62 @@ def test_another_file_is_accepted_with_a_server_that_reads_it() -> None:
 def test_oslo_config_substitutes_nothing_in_the_path_of_a_ca() -> None:
     services = "{keystone: {parameters: {unit: own, ca_file: /etc/$ca.pem}}, nova-api: {}}"
     assert "cafile = /etc/$$ca.pem\n" in files("a", services=services, frontend="")[NOVA]
+
+
+def galera_lines(settings: str, option: str) -> list[str]:
+    text = files("a", services=SERVICES, config=f"{{galera: {{{settings}}}}}")[GALERA_OPTIONS]
+    return [line for line in text.splitlines() if line.removeprefix("loose_").startswith(option)]
+
+
+@pytest.mark.parametrize("name", ["init_connect", "init-connect", "loose-init-connect"])
+def test_init_connect_keeps_causal_reads(name: str) -> None:
+    expected = 'init_connect = "SET SESSION wsrep_sync_wait = 1; SET NAMES utf8mb4"'
+    assert galera_lines(f"{name}: SET NAMES utf8mb4;", "init_connect") == [expected]
+
+
+@pytest.mark.parametrize("name", ["wsrep_sync_wait", "loose-wsrep-sync-wait"])
+def test_wsrep_sync_wait_replaces_causal_reads(name: str) -> None:
+    assert galera_lines(f"{name}: 0, init_connect: DO 1", "init_connect") == ["init_connect = DO 1"]
+
+
+def test_plugin_load_keeps_the_plugin_for_locks() -> None:
+    assert galera_lines("plugin-load: server_audit", "plugin_load")[-1] == "plugin_load_add = metadata_lock_info"
+
+
+def test_another_cache_proxy_keeps_keystones_encryption() -> None:
+    config = "{openstack: {keystone: {cache: {proxies: my.Proxy}}}}"
+    node = files("a", services=SERVICES, resources=CACHE % "{}", config=config)
+    assert re.search(r"proxies = \S+\.Encrypted,my\.Proxy\n", node[KEYSTONE])
+
+
+def test_the_hypervisors_policy_follows_policy_dirs() -> None:
+    services = "{keystone: {}, neutron-api: {}, nova-conductor: {}}"
+    place = "config.openstack.neutron.oslo_policy.policy_dirs"
+    assert "/etc/neutron/own.d/60-quorate.yaml" in files("a", services=services, **nested(place, "own.d"))
+    with pytest.raises(Problem, match=place):
+        rendered(services=services, **nested(place, "$state_path/own.d"))
+
+
+def test_an_empty_setting_clears_a_default() -> None:
+    node = files("a", services=SERVICES, config="{galera: {sql_mode: ''}, openstack: {nova: {DEFAULT: {a: ''}}}}")
+    assert "\na = \n" in node[NOVA]
+    assert "\nsql_mode = \n" in node[GALERA_OPTIONS]
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [('"two words"', "'two words'"), ("a 'b #c' d", "a 'b #c' d"), ('a ""', "a ''"), ('"a b', "'\"a' b")],
+)
+def test_quotes_make_one_argument_for_haproxy(text: str, expected: str) -> None:
+    assert f"    log-tag {expected}\n" in files("a", **nested("config.haproxy.log-tag", text))[HAPROXY]
+
+
+def test_the_odd_character_in_the_path_of_a_certificate_is_named() -> None:
+    with pytest.raises(Problem, match=r"frontend\.certificate: contains ' '"):
+        rendered(frontend="{kind: virtual-ip, addresses: {public: 192.0.2.10/24}, certificate: /etc/a b.pem}")
+
+
+def test_a_password_file_may_come_from_a_windows_editor() -> None:
+    assert Secrets({"p": "\ufeffsesame\r\n".encode()}).password("p") == "sesame"
+    with pytest.raises(Problem, match="saved as UTF-8"):
+        Secrets({"p": "sesame".encode("utf-16")}).password("p")

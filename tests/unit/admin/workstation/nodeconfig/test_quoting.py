@@ -94,7 +94,9 @@ def test_mariadb_reads_any_setting_and_parameter(tmp_path: Path) -> None:
 @needs("haproxy")
 def test_haproxy_reads_any_word(tmp_path: Path) -> None:
     words = [*written(quoting.haproxy_word).items()]
-    words += [(text, word) for text, word in written(quoting.haproxy_words).items() if " " not in text]
+    single_words = re.compile(r"""(?!(["']).*\1$)[^ ]+""")
+    words += [(text, word) for text, word in written(quoting.haproxy_words).items() if single_words.fullmatch(text)]
+    words.append(("it's two #words", quoting.haproxy_words('"it\'s two #words"')))
     # HAProxy prints the argument of .notice, and of nothing else.
     lines = "".join(f".notice {word}\n" for _, word in words)
     (tmp_path / "haproxy.cfg").write_text(f"{lines}listen a\n    bind {tmp_path}/socket\n")
