@@ -26,9 +26,33 @@ def load(files: Files, path: str) -> Options:
 
 def read(files: Files, path: str) -> str:
     """Return the text of *path* followed by that of ``PATH.d/*.conf``, in oslo.config's order. Raises OSError."""
+    return "\n".join(files.read(file_path).decode("utf-8", "replace") for file_path in paths(files, path))
+
+
+def paths(files: Files, path: str) -> list[str]:
+    """Return *path* and the files ``PATH.d/*.conf``, in oslo.config's order. Raises OSError."""
     names = sorted(files.listdir(f"{path}.d")) if files.exists(f"{path}.d") else []
-    paths = [path, *(f"{path}.d/{name}" for name in names if name.endswith(".conf") and not name.startswith("."))]
-    return "\n".join(files.read(file_path).decode("utf-8", "replace") for file_path in paths)
+    return [path, *(f"{path}.d/{name}" for name in names if name.endswith(".conf") and not name.startswith("."))]
+
+
+def syntax_error(content: bytes) -> str:
+    """Return why oslo.config rejects a file, without quoting it. Return "" if it does not, or is not installed."""
+    import io
+
+    try:
+        from oslo_config import cfg, iniparser
+    except ImportError:
+        return ""
+    try:
+        # ConfigParser.parse() would open the file itself.
+        iniparser.BaseParser.parse(cfg.ConfigParser("", {}), io.TextIOWrapper(io.BytesIO(content), "utf-8"))
+    except UnicodeError:
+        return "is not UTF-8 text; save it as UTF-8"
+    except iniparser.ParseError as error:
+        if content.startswith("\ufeff".encode()):
+            return "has a byte order mark, which oslo.config rejects; save it as UTF-8 without one"
+        return f"is rejected by oslo.config in line {error.lineno}: {error.msg}"
+    return ""
 
 
 def section_name(name: str) -> str:

@@ -14,6 +14,7 @@ besides the attributes of :class:`quorate.lib.ocf.declare.ServiceFacts`:
 from __future__ import annotations
 
 from quorate.lib.ocf.declare import Command
+from quorate.lib.rc import ERR_ARGS, OcfError
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -46,8 +47,11 @@ def validate_config(context: ActionContext, params: Params, *, is_passed: bool) 
     """Raise OcfError if the configuration file is missing, or any account could take over the service through it.
 
     is_passed: The agent chooses the command. Otherwise the unit may read another file, so a start does not need it.
+    ``validate-all`` also fails for a file that oslo.config cannot parse. A start leaves that verdict to the service.
     """
+    from quorate.agents.openstack import oslo_config
     from quorate.lib.ocf.advice import ToleratedAtStart, advise_if_readable
+    from quorate.lib.redact import find_secrets
     from quorate.lib.system.secret_file import OTHERS_WRITE, require_write_protected
 
     files = context.host.files
@@ -58,7 +62,16 @@ def validate_config(context: ActionContext, params: Params, *, is_passed: bool) 
             params.require_files(files, "config")
     # Allow write access for the file's group, because Debian's neutron.conf is writable by the service's group.
     require_write_protected(context.host, params.text("config"), "config", OTHERS_WRITE)
-    advise_if_readable(context, params.text("config"))
+    try:
+        contents = {path: files.read(path) for path in oslo_config.paths(files, params.text("config"))}
+    except OSError:
+        return
+    for path, content in contents.items():
+        if context.action == "validate-all" and (cause := oslo_config.syntax_error(content)):
+            raise OcfError(ERR_ARGS, f"{path} {cause}")
+        options = oslo_config.parse(content.decode("utf-8", "replace"))
+        if any(find_secrets(f"{name} = {value}") for (_, name), value in options.items()):
+            advise_if_readable(context, path)
 
 
 def known_secrets(host: Host, params: Params) -> list[str]:

@@ -28,20 +28,24 @@ class Standalone(ApplicationServer):
     def replaces_unit_command(self) -> bool:
         return (self.application.runs_own_command or "binary" in self.params.given) and "unit" not in self.params.given
 
-    def endpoint(self) -> Endpoint:
+    def _listen_values(self) -> tuple[str, str]:
+        """Return the address and the port in the service's configuration. Each is "" if it is not set."""
         try:
             options = oslo_config.load(self.host.files, self.params.text("config"))
         except OSError:
             options = {}
         section = oslo_config.section_name(self.application.listen_section)
         address, port = (options.get((section, name), "") for name in self.application.listen_options or ("", ""))
-        valid = port.isdecimal() and len(port) < 6 and 0 < int(port) < 65536
+        return address, port
+
+    def endpoint(self) -> Endpoint:
+        address, port = self._listen_values()
         # If the configured address is a host name or an unset $my_ip, the health check reads the address from the
         # listening socket instead. The health check also detects TLS.
         bind = numeric(address or ANY_IPV4)
         return Endpoint(
             bind=bind,
-            port=int(port) if valid else self.application.port,
+            port=int(port) if _is_port(port) else self.application.port,
             tls=False,
             authority="",
             path=self.application.health_path,
@@ -60,6 +64,10 @@ class Standalone(ApplicationServer):
             raise OcfError(
                 ERR_ARGS, f"{self.application.name} has no standalone server: use uWSGI, or set unit=apache2"
             )
+        _, port = self._listen_values()
+        if port and not _is_port(port):
+            cause = "refers to an option that is unset or circular" if "$" in port else "is not a port"
+            raise OcfError(ERR_ARGS, f"{self.application.listen_options[1]} {cause}, in {self.params.text('config')}")
         configured = self.endpoint()
         wanted = self.health.endpoint()
         address = numeric(wanted.bind)
@@ -69,3 +77,7 @@ class Standalone(ApplicationServer):
                 f"Parameters bind and port disagree with {' and '.join(self.application.listen_options)} in "
                 f"{self.params.text('config')} ({with_port(configured.bind, configured.port)})",
             )
+
+
+def _is_port(text: str) -> bool:
+    return text.isdecimal() and len(text) < 6 and 0 < int(text) < 65536
