@@ -18,6 +18,8 @@ from typing import TYPE_CHECKING
 
 import yaml
 
+from quorate.cib.formats.pasted import pasted_text_hint
+from quorate.cib.formats.yaml_source import read_text
 from quorate.lab.cluster.clients import Endpoint, KeystoneLogin
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.cluster.remote import Unreachable
@@ -126,14 +128,27 @@ class Cloud:
 def read_cloud(path: Path, name: str | None) -> Cloud:
     """Let openstacksdk read the cloud *name*, or the only one, from the ``clouds.yaml`` at *path*. Raises Problem."""
     # openstacksdk is slow to import.
+    from openstack.config import loader  # noqa: PLC0415
+
+    candidates = (os.environ.get("OS_CLIENT_SECURE_FILE", ""), *loader.SECURE_FILES, str(path.parent / "secure.yaml"))
+    secure = next((file for file in candidates if os.access(file, os.R_OK)), os.devnull)
+    texts = {file: read_text(file) for file in (str(path), secure)}
+    try:
+        return _read_cloud(path, secure, texts, name)
+    except Problem as problem:
+        # A pasted character often gives valid YAML with another structure.
+        found = {file: pasted_text_hint(text).removeprefix("; ") for file, text in texts.items()}
+        hints = [f"; in {file}, {hint}" for file, hint in found.items() if hint]
+        raise Problem(f"{problem}{''.join(hints)}") from None
+
+
+def _read_cloud(path: Path, secure: str, texts: Mapping[str, str], name: str | None) -> Cloud:
     from keystoneauth1.exceptions import ClientException  # noqa: PLC0415
     from openstack.config import loader  # noqa: PLC0415
     from openstack.exceptions import SDKException  # noqa: PLC0415
 
-    names = _cloud_names(path)
-    candidates = (os.environ.get("OS_CLIENT_SECURE_FILE", ""), *loader.SECURE_FILES, str(path.parent / "secure.yaml"))
-    secure = next((file for file in candidates if os.access(file, os.R_OK)), os.devnull)
-    secure_names = _cloud_names(Path(secure))
+    names = _cloud_names(str(path), texts[str(path)])
+    secure_names = _cloud_names(secure, texts[secure])
     if not names:
         raise Problem(f"{path}: it has no entry under 'clouds'")
     chosen = name or (names[0] if len(names) == 1 else "")
@@ -145,23 +160,34 @@ def read_cloud(path: Path, name: str | None) -> Cloud:
         config = loader.OpenStackConfig(config_files=[str(path)], secure_files=[secure], load_envvars=False)
         return _cloud_of(config.get_one(chosen), place)
     except (SDKException, ClientException, TypeError) as error:
+        if "NoneType" in str(error):
+            raise Problem(f"{place}: a key such as 'auth' has no value; check the indentation below it") from None
         # The error message could quote a mapping that contains a password.
         raise Problem(f"{place}: openstacksdk refuses it: {str(error).partition('{')[0].rstrip(': ')}") from None
     except (AttributeError, LookupError, ValueError):
         raise Problem(f"{place}: openstacksdk refuses it: a value has the wrong type, or a stray brace") from None
 
 
-def _cloud_names(path: Path) -> list[str]:
-    """Return the clouds in *path*. Raises Problem for an unreadable or malformed file, which openstacksdk skips."""
+def _cloud_names(file: str, text: str) -> list[str]:
+    """Return the clouds in the *text* of *file*. Raises Problem for a malformed file, which openstacksdk skips."""
     try:
-        document = (json.loads if path.suffix == ".json" else yaml.safe_load)(path.read_text())
+        document = (json.loads if file.endswith(".json") else yaml.safe_load)(text)
         return [str(name) for name in (document or {}).get("clouds", {}).keys()]  # noqa: SIM118 (refuses a list)
-    except OSError as error:
-        raise Problem(f"{path}: cannot be read: {error.strerror}") from None
-    except (yaml.YAMLError, AttributeError, RecursionError, ValueError) as error:
-        # The parser's message could quote a password.
-        mark = getattr(error, "problem_mark", None)
-        raise Problem(f"{path}{f':{mark.line + 1}' if mark else ''}: this is not a valid clouds.yaml") from None
+    except yaml.MarkedYAMLError as error:
+        # Leave out what the parser has found, because that could be a part of a password.
+        problem = error.problem or ""
+        cause = (
+            problem.partition(", but")[0] if problem.startswith("expected") else re.sub(r" ['\"].*['\"]", "", problem)
+        )
+        line = f":{error.problem_mark.line + 1}" if error.problem_mark else ""
+        start = f" {error.context} from line {error.context_mark.line + 1}" if error.context_mark else ""
+        raise Problem(f"{file}{line}: invalid YAML{start}: {cause}") from None
+    except json.JSONDecodeError as error:
+        raise Problem(f"{file}:{error.lineno}: invalid JSON: {error.msg}") from None
+    except AttributeError:
+        raise Problem(f"{file}: must have the key 'clouds', with the clouds' names indented below it") from None
+    except (yaml.YAMLError, RecursionError, ValueError):
+        raise Problem(f"{file}: invalid YAML: it has a control character, an invalid date or too many levels") from None
 
 
 def _cloud_of(region: CloudRegion, place: str) -> Cloud:

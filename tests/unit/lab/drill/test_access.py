@@ -102,3 +102,21 @@ def test_a_malformed_secure_yaml_is_named(path: Path) -> None:
     path.with_name("secure.yaml").write_text("clouds:\n  a: *b")
     with pytest.raises(Problem, match=r"secure\.yaml:2: "):
         read(path, AUTH)
+
+
+@pytest.mark.parametrize(
+    ("content", "cause"),
+    [
+        ("clouds:\n  a:\n    auth:\n\u00a0\u00a0password: sesame\n".encode(), r"secure\.yaml, line 4 contains U\+00A0"),
+        (b"clouds:\n  a:\n    auth:\n    password: sesame\n", "check the indentation"),
+        (b"clouds:\n  a:\n    auth: {password: sesame\n", "from line 3: expected ',' or '}'"),
+        (b"clouds:\n  a:\n    auth: {password: *sesame}\n", "undefined alias"),
+        (b"clouds:\n  a:\n    auth: {password: !sesame x}\n", "for the tag"),
+        ("clouds: {a: {auth: {password: sesame}}}".encode("utf-16"), "save the file as UTF-8"),
+    ],
+)
+def test_an_error_in_secure_yaml_names_its_cause_but_no_password(path: Path, content: bytes, cause: str) -> None:
+    path.with_name("secure.yaml").write_bytes(content)
+    with pytest.raises(Problem, match=cause) as raised:
+        read(path, AUTH)
+    assert "sesame" not in str(raised.value)
