@@ -3,19 +3,31 @@
 from __future__ import annotations
 
 import ssl
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 from weakref import WeakSet
 
 from quorate.lib.probes.tls import client_context
 
 if TYPE_CHECKING:
-    from quorate.agents.openstack.service_token import ServiceToken
     from quorate.lib.system.host import Host
 
-_IN_USE: WeakSet[ServiceToken] = WeakSet()
+
+class TokenHolder(Protocol):
+    """The owner of a shared token, such as :class:`.service_token.ServiceToken`."""
+
+    host: Host
+
+    def fresh(self) -> str:
+        """Return the token without a login, or "" if it is not fresh."""
+
+    def ca_file(self) -> str:
+        """Return the file that verifies Keystone, or "" for the system's CAs."""
 
 
-def register(holder: ServiceToken) -> None:
+_IN_USE: WeakSet[TokenHolder] = WeakSet()
+
+
+def register(holder: TokenHolder) -> None:
     """Share the token of *holder* for as long as that object exists."""
     _IN_USE.add(holder)
 
