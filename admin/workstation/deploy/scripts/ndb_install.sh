@@ -1,6 +1,6 @@
 #!/bin/sh
 # Usage: ndb_install PREFIX begin | PREFIX append <PIECE | PREFIX finish VERSION DIGEST
-# Receives the archive that ndb_archive.py has written. PREFIX appears at once, and only if its programs run.
+# Receives the archive that ndb/archive.py has written. PREFIX appears at once, and only if its programs run.
 set -eu
 umask 022
 prefix=$1 new=$1.quorate-new

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Usage: ndb_survey PREFIX [PROGRAM USER DATADIR]...
-# Prints what this machine has of MySQL Cluster as JSON, and changes nothing. ndb_setup.py declares the type.
+# Prints what this machine has of MySQL Cluster as JSON, and changes nothing. ndb/setup.py declares the type.
 export LC_ALL=C
 prefix=$1
 shift
