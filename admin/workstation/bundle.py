@@ -140,7 +140,7 @@ def _collect_node(remote: Remote, node: str) -> _Collected:
         cib = _stored_cib_lines(remote, node)
         projects = sorted(set(_PROJECT_PARAMETER.findall(cib)).difference(_PROJECTS))
         directories = (*CONFIGURATION, *(f"/etc/{project}" for project in projects))
-        # Without the node's secrets, its logs could not be redacted.
+        # Read the node's secrets first, because its logs cannot be redacted without them.
         for path, text in node_files.read(remote, node, directories, each=MAX_FILE, follow_links=True).items():
             # Do not search policy files for secrets: rule names such as identity:validate_token look like the names of
             # secrets.
@@ -160,12 +160,12 @@ def _collect_node(remote: Remote, node: str) -> _Collected:
                 logs = node_files.read(remote, node, (part,), each=MAX_FILE, total=MAX_DIRECTORY)
                 collected.texts |= {f"log/{path.removeprefix('/var/log/')}": text for path, text in logs.items()}
         except LoginFailed as failure:
-            # Each further attempt would wait for the connection to time out.
+            # Skip the remaining parts, because each attempt would wait for the connection to time out.
             collected.problems.append(f"{part} and later parts were not collected from {node}: {failure}")
             break
         except Failed as failure:
             collected.problems.append(f"{part} was not collected from {node}: {failure}")
-    # Fence agents log the passwords that their resources have.
+    # Also redact the secrets in the CIB, because fence agents log the passwords of their resources.
     collected.secrets.update(cib_secrets(collected.texts.get("cib.xml", "")))
     return collected
 
@@ -199,7 +199,7 @@ def secrets_in(text: str) -> Iterator[str]:
 
 def mask(text: str, secrets: Collection[str] = ()) -> str:
     """Redact anything that looks like a secret, and the *secrets* of at least MIN_SECRET_LENGTH characters."""
-    # The longest come first, because one secret may contain another.
+    # Replace the longest secrets first, because one secret may contain another.
     for secret in sorted(secrets, key=len, reverse=True):
         if len(secret) >= MIN_SECRET_LENGTH:
             text = text.replace(secret, REDACTED)

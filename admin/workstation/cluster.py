@@ -59,7 +59,10 @@ class File:
 
 
 def pause_after_query(seconds: float) -> float:
-    """Return the seconds to wait after a status query that took *seconds*. Nodes that answer slowly need their CPUs."""
+    """Return the seconds to wait after a status query that took *seconds*.
+
+    A slow answer means that the nodes are busy, so the pause after it is longer.
+    """
     return min(max(_POLL_INTERVAL, 4 * seconds), _LONG_POLL_INTERVAL)
 
 

@@ -1,4 +1,4 @@
-"""Read the reports that crashed services leave outside their logs, without the parts that have the clients' data."""
+"""Read the crash reports that services write outside their logs. Omit the parts that contain clients' data."""
 
 from __future__ import annotations
 

@@ -110,7 +110,7 @@ class ConsoleProgress(Progress):
 
     def _report(self, outcome: str, title: str, seconds: float) -> None:
         if self._step_log:
-            # A full disk must not replace the result of the step.
+            # Ignore an error from the log file, such as a full disk, so that the error does not hide the step's result.
             with suppress(OSError), self._step_log.open("a", encoding="utf-8") as log:
                 log.write(f"{time.strftime('%H:%M:%S')}  {outcome:6}  {printable(title)}  {seconds:.1f} s\n")
         if outcome == "failed" or not self._step_log:

@@ -41,12 +41,12 @@ class Metric:
 
     @property
     def largest(self) -> float:
-        """The greater of the finite values, and never zero, as the scale of a bar."""
+        """The larger of the two finite values, and at least 0.1. The bars in the report are scaled to this value."""
         return max([0.1, *(value for value in (self.a, self.b) if value is not None and math.isfinite(value))])
 
     @property
     def trend(self) -> int:
-        """-1 if B is significantly lower (better), 1 if it is significantly higher, otherwise 0."""
+        """The direction of change: -1 if B is significantly lower (better), 1 if significantly higher, or else 0."""
         if self.a is None or self.b is None or self.a == self.b:
             return 0
         significant = abs(self.b - self.a) > max(_NOISE[self.unit], 0.15 * self.largest)
@@ -96,7 +96,10 @@ class Pair:
 
     @property
     def bad_requests(self) -> Metric:
-        """How many of 1,000 requests failed or missed their deadline. A busier lab gets fewer requests."""
+        """How many of 1,000 requests failed or missed their deadline.
+
+        This is a rate and not a count, because a busier lab gets fewer requests.
+        """
         return self.metric("bad requests per 1,000")
 
 
@@ -122,7 +125,7 @@ class Comparison:
 
     @property
     def rounds_note(self) -> str:
-        """How the rounds were combined, or an empty string if each side has only one."""
+        """A sentence that says how the rounds were combined, or an empty string if each side has only one round."""
         if self.a.rounds == self.b.rounds == 1:
             return ""
         return (

@@ -31,7 +31,7 @@ _VIOLATIONS = {
 
 
 def conclusion(report: Report) -> str:
-    """Return a few lines: whether the cluster passed, why not, and the worst that its clients saw."""
+    """Return a few lines: whether the cluster passed, why it did not, and the worst effects on its clients."""
     entries = report.entries
     reasons = []
     failed = [
@@ -66,7 +66,7 @@ def conclusion(report: Report) -> str:
 
 
 def _failover_times(entries: Sequence[Entry]) -> Iterator[str]:
-    """Yield one line for the scenarios of each limit.
+    """Yield one line about the failover times for each time limit that the scenarios have.
 
     Then yield lines about the goal, return times and stray errors.
     """
@@ -116,9 +116,9 @@ def _within_limit(entries: Sequence[Entry], limit: float | None) -> str:
 
 
 def _recoveries(entries: Sequence[Entry]) -> str:
-    """Describe the recoveries.
+    """Return sentences that say from how many faults the cluster recovered.
 
-    A run that ended before the recovery's timeout, as after Ctrl-C, is no failed recovery.
+    A run that ended before the recovery's timeout, as after Ctrl-C, does not count as a failed recovery.
     """
     injected = [entry for entry in entries if entry.injected]
     unknown = [entry.name for entry in injected if entry.all_recovered_s is None and entry.value == UNKNOWN]

@@ -36,7 +36,7 @@ def failover(value: float | None) -> str:
 
 
 def latency(value: float | None) -> str:
-    """A response time given in seconds: ``3.4 ms``, ``240 ms``, ``1.20 s``."""
+    """Format a response time that is given in seconds: ``3.4 ms``, ``240 ms``, ``1.20 s``."""
     if value is None:
         return NONE
     if value < 0.01:
@@ -50,12 +50,12 @@ def since(value: float) -> str:
 
 
 def count(number: int, noun: str) -> str:
-    """``1 request``, ``12,000 requests``."""
+    """Format a number with its noun in the singular or plural: ``1 request``, ``12,000 requests``."""
     return f"{number:,} {noun}{'' if number == 1 else 's'}"
 
 
 def listed(parts: Sequence[str]) -> str:
-    """``a``, ``a and b``, ``a, b and c``."""
+    """Join *parts* as an English list: ``a``, ``a and b``, ``a, b and c``."""
     if len(parts) <= 1:
         return "".join(parts)
     return f"{', '.join(parts[:-1])} and {parts[-1]}"

@@ -34,7 +34,7 @@ UNKNOWN = "unknown"
 
 
 def header(cluster: ClusterUnderTest, outcomes: Sequence[Outcome]) -> Header:
-    """Query the host and the cluster. Values that cannot be obtained are omitted or given as unknown."""
+    """Return the report's header, with facts about the host and the cluster. Missing facts are omitted or unknown."""
     cibs = [outcome.folder / CIB_BEFORE for outcome in outcomes]
     return Header(
         date=datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),

@@ -65,7 +65,7 @@ class Header:
 
     @property
     def peer_note(self) -> str:
-        """What a reader must know about the alternative that replaced Quorate in this run, or an empty string."""
+        """A note about the alternative, such as keepalived, that replaced Quorate in this run, or an empty string."""
         if not self.peer:
             return ""
         return (
@@ -142,12 +142,18 @@ class WorkloadStats:
 
     @property
     def failover_time(self) -> float:
-        """*failover_s*, or infinity, which JSON cannot hold."""
+        """The failover time in seconds, or infinity if the requests did not become good again.
+
+        *failover_s* stores infinity as None, because JSON has no infinity.
+        """
         return inf if self.failover_s is None else self.failover_s
 
     @property
     def return_time(self) -> float:
-        """*return_s*, or infinity."""
+        """The return time in seconds, or infinity if the requests did not become good again.
+
+        *return_s* stores infinity as None, because JSON has no infinity.
+        """
         return inf if self.return_s is None else self.return_s
 
 
@@ -235,12 +241,18 @@ class Entry:
 
     @property
     def failover_time(self) -> float | None:
-        """The seconds until the requests of all workloads were good again, infinity, or None if none was measured."""
+        """The longest failover time of any workload, in seconds.
+
+        It is infinite if the requests did not become good again, and None if no workload was measured.
+        """
         return max((stats.failover_time for stats in self.judged), default=None)
 
     @property
     def return_time(self) -> float | None:
-        """The longest return time of any workload in seconds, infinity, or None if none was measured."""
+        """The longest return time of any workload, in seconds.
+
+        It is infinite if the requests did not become good again, and None if no workload was measured.
+        """
         return max((stats.return_time for stats in self.judged), default=None)
 
     @property
@@ -260,7 +272,7 @@ class Entry:
 
     @property
     def written(self) -> int:
-        """The acknowledged rows, messages, tokens and Nova objects that the checkers have looked for."""
+        """The number of acknowledged rows, messages, tokens and Nova objects that the checkers have looked for."""
         return sum(self._total(metric) or 0 for metric in ("acknowledged", "confirmed", "issued", "created"))
 
     @property
@@ -332,7 +344,7 @@ def _to_json(value: Any) -> Any:
 
 
 def save(path: Path, text: str) -> Path:
-    """Write one file of a report, and return *path*. Raises :class:`Failed`, because the input was valid."""
+    """Write one file of a report, and return *path*. A write error raises :class:`Failed`: it is no input error."""
     try:
         write_atomically(path, text, parents=True)
     except Problem as error:

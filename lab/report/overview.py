@@ -72,7 +72,7 @@ def _row(entry: Entry, history: History | None, axis: Axis, top: float) -> tuple
         y += _STRIP_HEIGHT + _STRIP_GAP
     actions, height = action_track(entry.events, axis, y)
     bottom = max(y + height, top + 56)
-    # A fault that is not held, such as a kill, has no duration.
+    # Draw the fault at least 2 px wide, because an instant fault, such as a kill, has no duration.
     fault_width = max(axis.x(entry.marks.get(HEALING, axis.zero)) - axis.x(axis.zero), 2.0)
     shapes = [
         svg.path("rail", f"M0 {num(top)}H{num(WIDTH)}"),

@@ -24,7 +24,7 @@ _MERGE_DISTANCE = 5.0
 
 
 class _Symbol(NamedTuple):
-    """A CSS class, an SVG path centred on the origin, and the label's priority with 0 as the highest."""
+    """The symbol of an event: a CSS class, an SVG path centred on the origin, and its label's priority (0 is first)."""
 
     style: str
     path: str

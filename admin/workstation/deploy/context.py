@@ -1,4 +1,4 @@
-"""What ``quorate deploy`` knows once it has compared a cluster with its topology. Its steps are made from this."""
+"""The result of comparing a cluster with its topology, from which ``quorate deploy`` makes its steps."""
 
 from __future__ import annotations
 

@@ -110,7 +110,7 @@ class ClusterDiff:
 
     @property
     def new_parameters(self) -> dict[str, frozenset[str]]:
-        """The :attr:`NodeDiff.new_parameters` of each node."""
+        """For each node's name, the primitives that get new parameters when they restart on that node."""
         return {node.name: node.new_parameters for node in self.nodes}
 
     def is_pending(self, marker: str) -> bool:

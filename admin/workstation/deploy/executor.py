@@ -41,7 +41,7 @@ def _apply_or_roll_back(session: Session, steps: Sequence[Step], rollback: Rollb
         with session.progress.step(_CHECK):
             baseline.require_no_harm(is_outage=rollback.is_outage)
     except (KeyboardInterrupt, OSError, SystemExit):
-        # If the terminal is closed, printing a step's result raises OSError or SystemExit.
+        # Roll back even if the terminal is closed. Printing a step's result then raises OSError or SystemExit.
         with suppress(OSError):
             session.progress.note(f"Undoing the change of {rollback.subject}. Press Ctrl-C again to leave it.")
         _undo(steps)

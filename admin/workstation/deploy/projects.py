@@ -53,7 +53,7 @@ def packages(site: Site, node: str) -> list[str]:
 
 
 def units(site: Site, node: str) -> list[str]:
-    """Return the systemd units that Debian enables on *node*, although only Pacemaker may start them."""
+    """Return the systemd units that Debian enables on *node*, but that only Pacemaker may start."""
     names = []
     for agent in _agents_on(site, node):
         service = site.services.get(agent.name)
@@ -75,7 +75,7 @@ def catalog(site: Site) -> dict[str, dict[str, str]]:
 
 
 def endpoint_request(agent: type[Agent]) -> str:
-    """Return a path below the endpoints of *agent* that reads its database, or "" if none is known."""
+    """Return a request path that tests an endpoint of *agent* and makes it read its database, or "" if unknown."""
     if not (issubclass(agent, ApiService) and agent.catalog_type):
         return ""
     if agent.catalog_request or not agent.protected_path:
@@ -85,7 +85,7 @@ def endpoint_request(agent: type[Agent]) -> str:
 
 
 def ca_file(site: Site) -> str:
-    """Return the file on the nodes that verifies the endpoints in addition to the system's CAs, or ""."""
+    """Return the CA file that the nodes use, besides the system's CAs, to verify the endpoints, or ""."""
     return CA_FILE if site.tls_everywhere else site.services["keystone"].parameters["ca_file"]
 
 

@@ -18,7 +18,7 @@ _Number = Annotated[int, msgspec.Meta(ge=1, le=_MAX_REVISION)]
 
 
 class NodeRecord(msgspec.Struct, frozen=True):
-    """What a node keeps in /var/lib/quorate-site.json: its *site*, and the last revision that has reached it."""
+    """A node's record in /var/lib/quorate-site.json: its *site*, and the last revision that has reached the node."""
 
     site: _Id
     revision: _Number
@@ -26,7 +26,7 @@ class NodeRecord(msgspec.Struct, frozen=True):
 
 
 class SiteRecord(msgspec.Struct, frozen=True):
-    """What a site directory keeps.
+    """A site directory's record of its identity and its revisions.
 
     Attributes:
         site: The site's random id, which never changes.

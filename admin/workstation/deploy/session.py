@@ -60,7 +60,10 @@ class Intent:
 
 @dataclass(frozen=True)
 class _GuardedRemote:
-    """Reaches only the hosts that the operator has named, only while the *lock* holds, and within *limit* seconds."""
+    """A Remote that reaches only the hosts that the operator has named, and only while this run holds the *lock*.
+
+    Each command may take at most *limit* seconds.
+    """
 
     remote: Remote
     nodes: tuple[str, ...]
@@ -119,7 +122,7 @@ class Session:
 
     @contextmanager
     def locked(self, *, dry_run: bool = False) -> Iterator[None]:
-        """Keep other runs away from the nodes, unless this is a *dry_run*. Remove secrets from any error."""
+        """Hold the cluster's lock for the ``with`` block, unless this is a *dry_run*. Redact secrets in any error."""
         try:
             with nullcontext() if dry_run else self._lock.held(needs_all=not self.intent.only_reads):
                 yield
@@ -133,23 +136,23 @@ class Session:
             raise type(problem)(message) from None
 
     def use_secrets(self, values: Mapping[str, bytes]) -> Secrets:
-        """Make *values* the :attr:`secrets`, and return those. Nothing is written."""
+        """Set the session's :attr:`secrets` to *values*, and return the new Secrets. Nothing is written to disk."""
         self.secrets = Secrets(values, str(self.directory.secrets_path))
         return self.secrets
 
     @property
     def accounts(self) -> Accounts:
-        """The services' accounts in the database and the broker, with the present :attr:`secrets`."""
+        """The object that manages the services' database and broker accounts, using the current :attr:`secrets`."""
         return Accounts(self.pacemaker, self.site, self.secrets)
 
     @property
     def keystone(self) -> Keystone:
-        """The cluster's Keystone, with the present :attr:`secrets`."""
+        """The object that manages Keystone's users and catalog, using the current :attr:`secrets`."""
         return Keystone(self.cluster, self.site, self.secrets)
 
     @property
     def schemas(self) -> Schemas:
-        """The services' databases, with the present :attr:`secrets`."""
+        """The object that creates the services' SQL schemas and Nova's cells, using the current :attr:`secrets`."""
         return Schemas(self.pacemaker, self.site, self.secrets)
 
     def identify(self, questions: Callable[[str], Questions], *, needs_site: bool = True) -> None:
@@ -182,7 +185,10 @@ class Session:
         self._identify_members()
 
     def _survey_those_that_answer(self, questions: Callable[[str], Questions]) -> dict[str, Facts]:
-        """Leave out the machines that are dead or hung. If no machine answers, raise the first machine's error."""
+        """Survey the machines, and omit those that are dead or hung.
+
+        If none answers, raise the first machine's error.
+        """
 
         def try_survey(node: str) -> Facts | Failed:
             try:
@@ -229,7 +235,10 @@ class Session:
         return [node for node, facts in self.members.items() if facts.runs_pacemaker]
 
     def running_pacemaker(self) -> Pacemaker:
-        """Return the Pacemaker of only :attr:`running`. A new machine may run the one-node cluster of Debian."""
+        """Return a Pacemaker object that uses only the :attr:`running` members.
+
+        A new machine is left out, because it may run the one-node cluster that Debian's package configures.
+        """
         topology = self.cluster.topology
         nodes = tuple(node for node in topology.nodes if node.name in self.running)
         cluster = Cluster(replace(topology, nodes=nodes), self.cluster.remote, self.cluster.name)
@@ -260,7 +269,8 @@ class Session:
         self._lock.require()
         if self.directory.state() != self._state:
             raise Problem(f"another command has changed {self.directory.path} meanwhile, so nothing was changed")
-        # The lock expires if the workstation is suspended at the prompt. Another run may then have changed the cluster.
+        # Survey the nodes again. The lock expires if the workstation is suspended at the prompt, and another run may
+        # then have changed the cluster.
         for node, facts in call_each(lambda node: self._survey(node, Questions()), self.cluster.nodes).items():
             if facts.record != self.facts[node].record:
                 raise Problem(f"another run has changed {node} since the plan was made, so nothing was changed")

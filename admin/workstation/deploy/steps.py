@@ -14,7 +14,7 @@ CANNOT_BE_UNDONE = "[cannot be undone]"
 
 
 def nothing_to_undo() -> None:
-    """Serve as the undo of a step that leaves nothing to put back, such as a check or a wait."""
+    """Do nothing. This is the undo of a step that changes nothing, such as a check or a wait."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -115,7 +115,7 @@ class Plan:
 
 
 def grouped(pairs: Iterable[tuple[str, str]]) -> dict[str, str]:
-    """Turn (name, text) *pairs* into a map from each text that is not empty to its names, separated by commas."""
+    """Group the (name, text) *pairs* by text, as ``{text: "name1, name2"}``. Empty texts are omitted."""
     names: dict[str, list[str]] = {}
     for name, text in pairs:
         if text:

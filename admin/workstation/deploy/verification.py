@@ -24,7 +24,7 @@ def verify_deployment(context: Context) -> tuple[Report, list[str]]:
     timeout = _TIMEOUT if context.diff.has_work else _UNCHANGED_TIMEOUT
     services = [name for name in session.site.services if context.cib.has_service(name)]
     with session.progress.step("checking the status and the endpoints"):
-        # Only the full checks notice a broker without its safeguards, or a queue without replicas.
+        # Run the full checks, because only they notice a broker without its safeguards, or a queue without replicas.
         report = pacemaker.wait_ready("the status to be OK", lambda row: True, timeout, evidence=Evidence.FULL)
         if "keystone" not in services:
             return report, []
@@ -37,7 +37,10 @@ def verify_deployment(context: Context) -> tuple[Report, list[str]]:
 
 
 def status_after_restart(session: Session) -> Report:
-    """Return the status, once HAProxy and the DNS aliases have followed the last node. It need not be OK."""
+    """Wait up to PEER_TIMEOUT for the status to be OK, and return the status even if it is not OK.
+
+    The wait lets HAProxy and the DNS aliases notice that the last restarted node is back.
+    """
     with suppress(Failed):
         return session.pacemaker.wait_ready("the status to be OK", lambda row: True, PEER_TIMEOUT)
     return session.pacemaker.report()

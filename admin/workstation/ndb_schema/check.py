@@ -93,7 +93,10 @@ def _check_collations(schema: Schema) -> Iterator[Finding]:
 
 
 def _check_constraint_names(schema: Schema) -> Iterator[Finding]:
-    """CHECK constraint names must be unique per database in MySQL, but only per table in MariaDB."""
+    """Yield a finding for each CHECK constraint whose name another table of the same database uses.
+
+    The names must be unique per database in MySQL, but only per table in MariaDB.
+    """
     owners: dict[tuple[str, str], str] = {}
     for table in schema.tables:
         for constraint in table.checks:

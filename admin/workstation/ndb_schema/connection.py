@@ -15,9 +15,10 @@ Record = dict[str, str]
 
 @dataclass(frozen=True)
 class Connection:
-    """*execute* passes statements to ``mysql --batch --skip-column-names``, and returns the output or raises Failed.
+    """A connection to a database server, through its command-line client.
 
-    *database* is the default one. The schema model calls it "", so that the result can be loaded under any name.
+    *execute* passes statements to ``mysql --batch --skip-column-names``, and returns the output or raises Failed.
+    *database* is the default database. The schema model calls it "", so that the result can be loaded under any name.
     """
 
     execute: Callable[[str], str]

@@ -72,7 +72,7 @@ def convert(schema: Schema, connection: Connection, *, small: bool = False) -> C
         replace(database, collation=closest_collation(database.collation)) for database in schema.databases
     )
     after = Schema(tuple(table_fixes.after for table_fixes in fixes), (), databases, schema.objects)
-    # A fix can violate another rule. For example, a STORED column enlarges the row.
+    # Check the converted schema again, because a fix can violate another rule. A STORED column enlarges the row.
     if remaining := [finding for finding in check(after) if finding.rule.severity is not Severity.WARNING]:
         return _refused(schema, [Refusal(finding, _REMAINS) for finding in remaining])
     narrowings = narrowed_columns(schema, after)

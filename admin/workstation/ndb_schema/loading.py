@@ -12,7 +12,7 @@ from quorate.admin.workstation.ndb_schema.schema import Column, Schema, StoredOb
 from quorate.admin.workstation.ndb_schema.sizes import BLOBS, STRING_TYPES
 from quorate.lib.errors import Failed
 
-# Unlike the header of a dump, this keeps strict mode on, so that no value is silently truncated.
+# The script's session settings. Unlike a dump's header, they keep strict mode on, so no value is silently truncated.
 _SESSION = (
     "SET NAMES utf8mb4;\n"
     "SET foreign_key_checks = 0, time_zone = '+00:00', sql_mode = 'NO_AUTO_VALUE_ON_ZERO,STRICT_ALL_TABLES';"
@@ -116,7 +116,10 @@ def _value(column: Column, digits: str) -> str:
 
 
 def _stored_objects(objects: Sequence[StoredObject], connection: Connection) -> Iterator[str]:
-    """Repeat the server's own definitions. As in a dump, placeholders let a view refer to a later one."""
+    """Yield the statements that create the views and stored programs, as the server defines them.
+
+    As in a dump, placeholder views come first, so that a view can refer to a later view.
+    """
     for view in objects:
         if view.columns:
             columns = ", ".join(f"1 AS {quoted(name)}" for name in view.columns)

@@ -43,7 +43,7 @@ class Narrowing:
 
 
 def narrowed_columns(before: Schema, after: Schema) -> tuple[Narrowing, ...]:
-    """Compare a schema with its conversion."""
+    """Return the TEXT and BLOB columns of the schema *before* that are VARCHAR or VARBINARY in the schema *after*."""
     return tuple(
         Narrowing(table, old, new.kind, new.arguments[0])
         for table, converted in zip(before.tables, after.tables, strict=True)

@@ -7,7 +7,7 @@ from enum import StrEnum
 
 
 class Severity(StrEnum):
-    """ERROR if NDB rejects the statement. WARNING if it accepts it but behaves differently from InnoDB."""
+    """The severity of a finding. ERROR: NDB rejects the statement. WARNING: NDB behaves differently from InnoDB."""
 
     ERROR = "error"
     WARNING = "warning"

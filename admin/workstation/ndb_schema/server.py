@@ -96,11 +96,11 @@ class Server:
 
     @property
     def connection(self) -> Connection:
-        """A connection to the database that receives the tables for which the file names none."""
+        """A connection to the default database, which gets the tables for which the SQL file names no database."""
         return Connection(self.execute, _DATABASE)
 
     def execute(self, statements: str) -> str:
-        """Return the client's batch output. Raises Failed, or Inconclusive if a limit is exceeded."""
+        """Run *statements*, and return the client's batch output. Raises Failed, or Inconclusive beyond a limit."""
         with tempfile.TemporaryFile() as output:
             done = self._run_client(statements.encode(errors="surrogateescape"), stdout=output, stderr=subprocess.PIPE)
             if done.returncode:
@@ -130,7 +130,7 @@ class Server:
         return replace(schema, findings=(*findings, *schema.findings))
 
     def _state(self) -> tuple[list[str], dict[str, str]]:
-        """Return the databases other than the server's own, and the counted statements."""
+        """Return the names of the non-system databases, and the server's counters for the statements in _COUNTED."""
         query = "SELECT 'database', schema_name FROM information_schema.schemata; SHOW GLOBAL STATUS LIKE 'Com%'"
         rows = Connection(self.execute, "information_schema").rows(query)
         databases = [value for name, value in rows if name == "database" and value not in _SYSTEM_DATABASES]
@@ -264,7 +264,8 @@ def _wait_for_start(server: Server, supervisor: subprocess.Popen[bytes]) -> bool
         if not (server.directory / "socket").exists():
             continue
         try:
-            # A server may carry on after an error in its init file, with the original root account.
+            # Check the account's privileges: after an error in its init file, a server may run with the original root
+            # account.
             return "GRANT OPTION" not in server.execute("SHOW GRANTS")
         except Failed as error:
             if "ERROR 2002 " not in str(error):  # The server does not listen yet.

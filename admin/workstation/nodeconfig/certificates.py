@@ -41,7 +41,7 @@ class Identity(NamedTuple):
     key: bytes
 
     def is_valid_for(self, names: Sequence[str]) -> bool:
-        """Return whether the certificate has all *names*, which are host names or IP addresses."""
+        """Return whether the certificate is valid for all *names*, which are host names or IP addresses."""
         certificate = x509.load_pem_x509_certificates(self.certificate)[0]
         return all(_covers(certificate, name) for name in names)
 
@@ -105,7 +105,10 @@ class Authority:
         return Identity(_encode(chain), _encode_key(key))
 
     def _expires_early(self, certificate: x509.Certificate) -> bool:
-        """Return whether a generated CA could give *certificate* a longer life. An operator's CA has its own rules."""
+        """Return whether Quorate's generated CA could reissue *certificate* with a later expiry date.
+
+        The result is always false for an operator's CA, which has its own rules.
+        """
         if not certificate.issuer.rfc4514_string().startswith(f"CN={_OUR_CA} ") or len(self._trusted) > 1:
             return False
         longest = min(certificate.not_valid_before_utc + NODE_LIFETIME, self._trusted[0].not_valid_after_utc)
@@ -133,7 +136,10 @@ class Authority:
         return _encode([builder.sign(signer, hashes.SHA256())])
 
     def _chain_fault(self, chain: list[x509.Certificate]) -> str:
-        """Follow the issuers to a root in ``ca.pem``. OpenSSL does not stop at a trusted intermediate CA."""
+        """Return why *chain* does not lead to a valid root CA in ``ca.pem``, or "" if it does.
+
+        The chain must reach a root, because OpenSSL does not stop at a trusted intermediate CA.
+        """
         now = datetime.now(UTC)
         current = chain[0]
         candidates = [*self._trusted, *chain[1:]]
@@ -197,12 +203,12 @@ def _encode_key(key: _Key) -> bytes:
 
 
 def _encode(certificates: Sequence[x509.Certificate]) -> bytes:
-    """Return only the certificates. A supplied file may also contain a key, which must not be installed with them."""
+    """Return *certificates* as PEM. A supplied file is not copied, because it may also contain a private key."""
     return b"".join(certificate.public_bytes(serialization.Encoding.PEM) for certificate in certificates)
 
 
 def _self_signed(title: str, key: _Key) -> bytes:
-    # While a CA is being replaced, the old and the new one are in the same file and need different names.
+    # Add the key's id to the name. While a CA is being replaced, the old and the new CA need different names.
     name = f"{title} {x509.SubjectKeyIdentifier.from_public_key(key.public_key()).digest[:4].hex()}"
     builder = _builder(name, key, datetime.now(UTC) + CA_LIFETIME, is_ca=True).issuer_name(_subject(name))
     return _encode([builder.sign(key, hashes.SHA256())])

@@ -24,7 +24,7 @@ PING_INTERVAL_MS = 200
 
 
 def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
-    """Yield the files of *host*. Raises Problem if a link mixes IPv4 and IPv6, which Corosync refuses."""
+    """Yield corosync.conf and the keys for *host*. Raises Problem if a link mixes IPv4 and IPv6."""
     topology = site.topology
     if topology.remotes:
         path = "/etc/pacemaker/authkey"
@@ -53,10 +53,10 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
 
 
 def _only_link(totem: Mapping[str, object]) -> dict[str, int]:
-    """Return the options with which knet gives up the link only just before the token times out.
+    """Return knet's options for a cluster with one link: give up the link only just before the token times out.
 
-    By default, two lost pings are enough. A node that loses packets then often has a link to only one of its peers,
-    and Corosync may drop the other, healthy one.
+    By default, knet gives up after two lost pings. A node that loses packets then often has a link to only one of its
+    peers, and Corosync may drop the other, healthy peer.
     """
     token = str(totem["token"])
     coefficient = str(totem.get("token_coefficient", DEFAULT_TOKEN_COEFFICIENT_MS))

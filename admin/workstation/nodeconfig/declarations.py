@@ -1,4 +1,4 @@
-"""What follows from the declarations of all services of one OpenStack project. There is no I/O here."""
+"""The settings that follow from the declarations of an OpenStack project's services. There is no I/O here."""
 
 from __future__ import annotations
 
@@ -19,12 +19,15 @@ def of_project(site: Site, project: str) -> list[type[Agent]]:
 
 
 def may_need_old_options(service: Deployed) -> bool:
-    """Return whether *service* has a database, and it is unknown under which option its project expects that."""
+    """Return whether *service* may need the old name of the database option.
+
+    That is so if the service has a database, and its project has no built-in declaration.
+    """
     return bool(service.databases) and all(agent.project != service.project for agent in SERVICE_AGENTS)
 
 
 def database_options(site: Site, project: str) -> dict[tuple[str, str], str]:
-    """Return the database's name for each (section, option) of *project* that has the URL of one."""
+    """Return ``{(section, option): database name}`` for each option of *project* that holds a database URL."""
     names: dict[tuple[str, str], str] = {}
     for service in site.services.values():
         if service.project == project and service.databases:
@@ -39,7 +42,7 @@ def database_options(site: Site, project: str) -> dict[tuple[str, str], str]:
 
 
 def shared_secrets(site: Site, project: str) -> dict[tuple[str, str], str]:
-    """Return the secret's name for each (section, option) of *project* whose key the topology does not set itself."""
+    """Return ``{(section, option): secret name}`` for the shared keys of *project* that the topology does not set."""
     return {
         (section, option): f"{project}.{section}.{option}"
         for agent in of_project(site, project)

@@ -15,7 +15,7 @@ NAMED_CONF = "/etc/quorate/dns-alias.named.conf"
 
 
 def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
-    """Yield the files of *host*, if it runs an alias. Raises Problem if an existing key is unusable."""
+    """Yield the TSIG key and named.conf, if *host* runs a DNS alias. Raises Problem if an existing key is unusable."""
     dns = site.frontend.dns
     aliases = (resource for resource in site.topology.resources if resource.alias_of)
     if dns and any(allowed_nodes(alias.placement, (host,)) for alias in aliases):

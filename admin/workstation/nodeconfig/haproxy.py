@@ -38,7 +38,10 @@ _BROKER_PARTS = 8
 
 
 def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
-    """Yield the files of *host*. Raises Problem if an HTTPS service would lose TLS, or HAProxy cannot reach one."""
+    """Yield HAProxy's files for *host*.
+
+    Raises Problem if an HTTPS service would lose TLS, or if HAProxy cannot reach such a service.
+    """
     if host.name not in site.proxy_hosts:
         return
     if not site.proxied:
@@ -61,7 +64,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     if remote_clients and site.database and ("public", site.internal_address) in site.frontend.addresses:
         site.warnings.add("frontend: the database is offered on the public address; add one named 'internal'")
     database_address = site.internal_address if remote_clients else None
-    # Only Neutron's agents use the metadata API.
+    # Do not offer the metadata API on the public address, because only Neutron's agents use that API.
     addresses = {
         service.name: [
             ip for label, ip in site.frontend.addresses if (label, service.name) != ("public", "nova-metadata")
@@ -150,7 +153,10 @@ def _hard_stop_after(site: Site, host: Host) -> str:
 
 
 def _maxconn(site: Site, host: Host, secrets: Secrets, listeners: dict[str, int]) -> int:
-    """Return a limit whose share for the database fits its clients. HAProxy raises its limit on open files to match."""
+    """Return HAProxy's global maxconn, large enough that the database's share fits all database clients.
+
+    HAProxy raises its limit on open files to match.
+    """
     without_proxy = [other.name for other in site.hosts if other.name not in site.proxy_hosts]
     clients = max(sizing.connections(site, hosts, secrets) for hosts in ([host.name], without_proxy))
     shares = sum(map(bool, listeners.values())) * listeners["database"]

@@ -16,7 +16,7 @@ NDB_RULE = "/etc/logrotate.d/60-quorate-ndb"
 
 
 def files(site: Site, host: Host) -> Iterator[ConfigFile]:
-    """Yield the files of *host*."""
+    """Yield the logrotate rule, if *host* is an NDB SQL node."""
     if server := site.on(host, "ndb-sql"):
         content = render_template("ndb-logrotate.conf", log=server.parameters["log"], user=server.parameters["user"])
         yield ConfigFile(NDB_RULE, content)

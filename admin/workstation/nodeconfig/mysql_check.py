@@ -29,7 +29,7 @@ _SERVER_ERRORS = "|".join(code.to_bytes(2, "little").hex().upper() for code in (
 
 @dataclass(frozen=True)
 class StatusCheck:
-    """A check of the status *variable* on a server whose greeting names the authentication *plugin*.
+    """HAProxy's check of the status *variable* on a database server that uses the authentication *plugin*.
 
     *healthy* is a regular expression for the value's length byte and text, in upper-case hex as HAProxy matches it.
     """

@@ -25,12 +25,12 @@ _MAX_MINUTES = 60
 
 
 def hosts(site: Site) -> list[str]:
-    """Return the names of the hosts that need the timer, in the order of their runs. It is empty without the key."""
+    """Return the hosts that need the purge timer, in the order of their runs. Empty without ``nova-purge-days``."""
     return list(site.services["nova-api"].hosts) if site.config.nova_purge_days else []
 
 
 def files(site: Site, host: Host) -> Iterator[ConfigFile]:
-    """Yield the files of *host*."""
+    """Yield the files of Nova's purge timer, if *host* runs nova-api."""
     api = site.on(host, "nova-api")
     if api is None:
         return

@@ -51,7 +51,8 @@ _QUORUM_QUEUES = {
     # RabbitMQ refuses a consumer of a stream without this limit.
     "rabbit_qos_prefetch_count": "10",
 }
-# A failover breaks the requests in progress, and Nova would put their servers in ERROR after one attempt.
+# Retry Nova's calls to other services. A failover breaks the requests in progress, and Nova would otherwise put the
+# affected servers in ERROR.
 _RETRIES = {"connect_retries": "4", "status_code_retries": "4", "timeout": "30"}
 _RECYCLE_TIME = "30"
 _AUTH_PLUGIN = "quorate_password"
@@ -63,13 +64,13 @@ Without a service token, Cinder refuses to detach a volume (CVE-2023-2088), and 
 """
 _DEFAULT_OPTIONS: dict[str, Sections] = {
     "ceilometer": {"service_credentials": {"interface": "internalURL"}},
-    # Debian 12 has no service that moves a network away from a dead agent.
+    # Give each network two DHCP agents, because Debian 12 has no service that moves a network off a dead agent.
     "neutron": {"DEFAULT": {"dhcp_agents_per_network": "2"}, "nova": {"endpoint_type": "internal"}},
 }
 
 
 def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
-    """Yield the files of *host*. The services of one project share a fragment."""
+    """Yield the OpenStack configuration files of *host*. The services of one project share a fragment."""
     projects = defaultdict(list)
     for service in site.services.values():
         if issubclass(service.agent, (ApiService, RpcService)) and host.name in service.hosts:
@@ -147,7 +148,7 @@ def key_repository(site: Site, section: str, secrets: Secrets) -> Iterator[Confi
 
 
 def hypervisor_files(site: Site, secrets: Secrets) -> Iterator[ConfigFile]:
-    """Yield what nova-compute and Neutron's agents need to fail over, if the topology has the services they use."""
+    """Yield the files with which nova-compute and Neutron's agents fail over, if the topology has their services."""
     if site.tls_everywhere and site.services.keys() & {"nova-conductor", "neutron-rpc-server"}:
         yield tls.ca_file(secrets)
     if "nova-conductor" in site.services:
@@ -189,7 +190,7 @@ def _console_sections(site: Site) -> Sections:
         # Nova hands this URL to the user's browser.
         "novncproxy_base_url": f"{location.url}/vnc_lite.html",
     }
-    # Debian's file also opens a SPICE console for each instance, without a password and on every address.
+    # Disable SPICE. Debian's file opens a SPICE console for each instance, without a password and on every address.
     return {"vnc": vnc, "spice": {"enabled": "false"}}
 
 
@@ -254,7 +255,7 @@ def _sections(site: Site, host: Host, services: list[Deployed], secrets: Secrets
         for agent in declarations.of_project(site, project):
             _merge(sections, {section: _login(site, project, locate, secrets) for section in agent.login_sections})
         if project == "heat":
-            # Heat scopes this login to a trust, which excludes a project.
+            # The trustee's login must name no project, because Heat scopes this login to a trust.
             login = _login(site, project, locate, secrets)
             sections["trustee"] = {name: value for name, value in login.items() if not name.startswith("project_")}
         if project == "glance":
@@ -323,7 +324,7 @@ def _service_sections(site: Site, host: Host, service: Deployed, secrets: Secret
             sections["DEFAULT"] = {"ssl_only": "true", "cert": f"{keys}/node.crt", "key": f"{keys}/node.key"}
         return sections
     if service.name == "nova-metadata":
-        # With Debian's empty secret, any client could read any server's metadata.
+        # Set a metadata secret. With Debian's empty secret, any client could read any server's metadata.
         return {"neutron": {"service_metadata_proxy": "true", **_metadata_secret(secrets)}}
     # The resource agent's RPC ping works without this option, but the daemon would log an error for each ping.
     options = {"rpc_ping_enabled": "true"} if getattr(agent, "topic", "") else {}
@@ -348,7 +349,7 @@ def _metadata_secret(secrets: Secrets) -> dict[str, str]:
 
 
 def _warn_about_dependencies(site: Site, service: Deployed) -> None:
-    """Warn if *service* cannot work with its fragment alone."""
+    """Warn if *service* needs a service that the topology lacks, such as a broker, a database or Keystone."""
     needs = {
         "a broker": issubclass(service.agent, RpcService)
         and service.agent.uses_broker
@@ -378,7 +379,7 @@ def _messaging_sections(site: Site, client: Host | None, secrets: Secrets) -> Se
     broker = site.services.get("rabbitmq")
     if broker is None:
         return {}
-    # By default, a client waits for a broker on a powered-off node for more than a minute.
+    # Detect a dead broker sooner. By default, a client waits for a powered-off broker for more than a minute.
     options = {"kombu_reconnect_delay": "0.5", "heartbeat_timeout_threshold": "15", "rabbit_interval_max": "5"}
     servers = amqp_proxy.servers_for(site, client)
     if len(servers) == 1:
@@ -394,8 +395,9 @@ def _messaging_sections(site: Site, client: Host | None, secrets: Secrets) -> Se
     elif site.config.queues == "transient":
         site.warnings.add("config.queues: transient queues lose their messages when most brokers are down")
     else:
-        # Otherwise the queues vanish when the last broker stops or pauses, and casts to them are confirmed and dropped.
-        # An unmirrored queue must not be durable, because nobody could declare it while its broker is down.
+        # Make mirrored queues durable. Otherwise they vanish when the last broker stops or pauses, and casts to them
+        # are confirmed and dropped. An unmirrored queue must not be durable, because nobody could declare it while its
+        # broker is down.
         options["amqp_durable_queues"] = "true"
     if site.tls_everywhere:
         options |= {"ssl": "true", "ssl_ca_file": CA_FILE}
@@ -475,7 +477,7 @@ def _database_sections(site: Site, host: Host, service: Deployed, secrets: Secre
             "connection": f"mysql+pymysql://{login}@{server}/{name}?charset=utf8&connect_timeout=5{options}",
             # Pooled connections leave a server that is no longer the writer within this time, between two requests.
             "connection_recycle_time": _RECYCLE_TIME,
-            # By default, a worker is blocked for 100 s while the database is down.
+            # Limit the retries. By default, a worker is blocked for 100 s while the database is down.
             "max_retries": "2",
             "retry_interval": "1",
         }
@@ -537,7 +539,8 @@ def _authtoken(site: Site, host: Host, project: str, secrets: Secrets) -> dict[s
         # Without a timeout, a hung Keystone blocks the worker and the request is never retried on another one.
         "http_connect_timeout": "6",
         "http_request_max_retries": "3",
-        # Otherwise any user's token counts as a service token, with which an expired token is accepted.
+        # Require a service role. Otherwise any user's token counts as a service token, with which an expired token is
+        # accepted.
         "service_token_roles_required": "true",
         **(memcached.authtoken_options(site, secrets) if site.cache_hosts else {}),
     }
@@ -570,7 +573,7 @@ def _dashboard_files(site: Site, host: Host, dashboard: Deployed, secrets: Secre
     yield ConfigFile("/etc/apache2/conf-enabled/quorate-horizon.conf", content)
     if keys:
         yield from tls.server_files(site, host, secrets, keys, "root")
-    # Debian's ports.conf takes ports 80 and 443 on every address.
+    # Replace Debian's ports.conf if necessary, because that file takes ports 80 and 443 on every address.
     if dashboard.address_is_rendered or site.proxied.get(dashboard.name) in (dashboard.port, 80, 443):
         listen = site.listen_addresses(dashboard, host)
         content = render_template("apache-ports.conf", addresses=listen, port=dashboard.port)

@@ -159,7 +159,7 @@ def _require_known_format(path: Path) -> None:
 
 
 def _restrict(store: Path, existing: dict[str, bytes]) -> None:
-    """Make the secrets that the operator supplied private too. The target of a link is not ours to change."""
+    """Remove the access of group and others from the secrets, including supplied ones. Symbolic links are skipped."""
     for path in (store, *(store / name for name in existing)):
         if not path.is_symlink() and (mode := path.stat().st_mode) & 0o077:
             path.chmod(mode & 0o700)
@@ -190,7 +190,7 @@ def _write(path: Path, content: bytes) -> None:
 
 
 def _add_secret(path: Path, value: bytes, undo: ExitStack) -> None:
-    """Create *path* and flush it to disk, since it cannot be generated again. Fails if it exists."""
+    """Create the secret file *path*, and flush it to disk because it cannot be generated again. Fails if it exists."""
     _make_directory(path.parent, undo)
     with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as stream:
         undo.callback(path.unlink)

@@ -46,7 +46,7 @@ _SMALL_SEGMENTS = "-osiris max_segment_size_chunks 2000"
 
 
 def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
-    """Yield the files of *host*. Raises Problem if the brokers' names or addresses do not suit Erlang."""
+    """Yield RabbitMQ's files for *host*. Raises Problem if the brokers' names or addresses do not suit Erlang."""
     broker = site.on(host, "rabbitmq")
     if broker is None:
         return
@@ -58,7 +58,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     user = parameters["user"]
     vhost = services_vhost(broker)
     account, password = login(secrets)
-    # The broker gets this account even if the topology has no service that hypervisors use yet.
+    # Generate the hypervisors' account even if the topology has no service that hypervisors use yet.
     hypervisor_login(site, secrets)
     settings = {
         **_listeners(site, broker, host),
@@ -109,7 +109,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
 
 
 def transport_url(broker: Deployed, servers: Sequence[str], credentials: tuple[str, str]) -> str:
-    """Return the oslo.messaging URL that reaches *broker* at *servers* (``ADDRESS:PORT``) as a (user, password)."""
+    """Return the oslo.messaging URL for *broker* at *servers* (``ADDRESS:PORT``). *credentials* is (user, password)."""
     account, password = credentials
     prefix = f"{account}:{quote(password, safe='')}"
     hosts = ",".join(f"{prefix}@{server}" for server in servers)
@@ -198,7 +198,7 @@ def _environment(site: Site, broker: Deployed, host: Host) -> dict[str, str]:
     if "." in host.name:
         variables["USE_LONGNAME"] = "true"
     variables |= {name.removeprefix("RABBITMQ_"): value for name, value in site.config.options("rabbitmq-env").items()}
-    # A running CLI tool accepts distribution connections too.
+    # Bind the CLI tools to the node's address too, because a running CLI tool accepts distribution connections.
     flags = f"-kernel inet_dist_use_interface {_erlang_address(host.address)}"
     if site.tls_everywhere:
         flags += f" -proto_dist inet{'6' if site.ipv6 else ''}_tls -ssl_dist_optfile {_TLS}/erlang.config"

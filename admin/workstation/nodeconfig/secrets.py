@@ -85,7 +85,10 @@ class Secrets:
         return int(self._values[name])
 
     def password(self, name: str, *, forbidden: str = "") -> str:
-        """Return one line of printable ASCII. *forbidden* are characters that its file format cannot represent."""
+        """Return the password *name*, and generate it if it is missing. It is one line of printable ASCII.
+
+        *forbidden* are the characters that the file which gets the password cannot represent.
+        """
         value = self._get(name, secrets.token_hex(32).encode()).rstrip(b"\r\n").decode("utf-8-sig", "replace")
         if re.fullmatch(r"[!-~]([ -~]*[!-~])?", value) is None:
             raise self.problem(
@@ -132,13 +135,13 @@ class Secrets:
         return sorted(path.partition("/")[2] for path in self._values if path.partition("/")[0] == directory)
 
     def file(self, name: str, generate: Callable[[], bytes]) -> bytes:
-        """Return the unchecked content of *name*. *generate* is called only if it does not exist."""
+        """Return the content of the secret *name* without validating it. If it is missing, *generate* creates it."""
         if name not in self._values:
             self.replace(name, generate())
         return self._values[name]
 
     def replace(self, name: str, value: bytes) -> None:
-        """Give *name* a new *value*. This is only for certificates, which can always be issued again."""
+        """Replace the secret *name* with *value*. This is only for certificates, which can always be issued again."""
         self._values[name] = self.generated[name] = value
 
     def _get(self, name: str, fresh: bytes) -> bytes:

@@ -64,7 +64,10 @@ class Deployed:
 
     @property
     def address_is_rendered(self) -> bool:
-        """Whether our files choose the listen address, which they do only for Debian's default HTTP servers."""
+        """Whether the rendered files set the service's listen address.
+
+        They do so only for Debian's default HTTP servers.
+        """
         if issubclass(self.agent, ApiService) and not (self.agent.runs_under_uwsgi() or self.agent.listen_options):
             return False
         layout = (
@@ -88,7 +91,7 @@ class Deployed:
 
     @property
     def serves_our_certificate(self) -> bool:
-        """Whether the key ``tls`` configures the service's HTTP server."""
+        """Whether the service's HTTP server gets its certificate from Quorate, through the topology's key ``tls``."""
         return self.parameters.get("ca_file") == CA_FILE and has_default_http_server(self.agent, self.parameters)
 
     @property
@@ -192,7 +195,7 @@ class Site:
         """Like :meth:`endpoint`, for a client outside the cluster. It uses the service's DNS alias if there is one."""
         alias = self.frontend.dns.name_of(service.name) if self.frontend.dns else ""
         if self.proxy_hosts and self.frontend.addresses:
-            # A certificate is rarely valid for an address.
+            # Prefer a host name, because a certificate is rarely valid for an IP address.
             name = alias or (self.frontend.names[0] if self.frontend.certificate and self.frontend.names else "")
             address = name or bracketed(self.internal_address or self.frontend.addresses[0][1])
             return self._through_front_end(service, address)

@@ -80,11 +80,11 @@ def workers(site: Site, service: Deployed, host: str, secrets: Secrets) -> int:
 def _default_workers(site: Site, service: Deployed, host: str, secrets: Secrets) -> int:
     size = machine_size(secrets, host) or ASSUMED_SIZE
     if service.agent.runs_under_uwsgi():
-        # With a single worker, the health check would wait behind any slow request.
+        # Use at least two workers. With a single worker, the health check would wait behind any slow request.
         wanted = min(max(size.processors // 2, 2), 16)
     else:
         wanted = min(size.processors // 4, 8)
-    # The other half of the memory is for the database, the broker and the page cache.
+    # The workers may use half of the memory. The other half is for the database, the broker and the page cache.
     services = sum(other.agent.has_workers() and host in other.hosts for other in site.services.values())
     return max(1, min(wanted, size.memory // 2 // services // _WORKER_MIB))
 

@@ -105,7 +105,7 @@ def _hand_written(site: Site) -> Iterator[str]:
 
 
 def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
-    """Yield the files of *host* that belong to no service's own configuration."""
+    """Yield the TLS files of *host* that several services share: the CA file, and NDB's certificates."""
     if not site.tls_everywhere:
         return
     if host.name in site.proxy_hosts or any(host.name in other.hosts for other in site.services.values()):
@@ -156,7 +156,7 @@ def identity(site: Site, host: Host, secrets: Secrets) -> Identity:
     if not frontend.certificate:
         names += [*dict(frontend.addresses).values(), *frontend.names, *(frontend.dns.names if frontend.dns else ())]
         names += frontend.old_hosts
-    # See can_verify_brokers().
+    # A broker's certificate also gets the addresses of the proxy and of all brokers. can_verify_brokers() says why.
     broker = site.on(host, "rabbitmq")
     peers = [LOOPBACK, *(peer.address for peer in broker.hosts.values())] if broker else []
     return Authority(secrets, _SERVICES, mutual=False).identity(host.name, list(filter(None, names)), optional=peers)

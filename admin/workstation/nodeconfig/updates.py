@@ -1,4 +1,4 @@
-"""The settings that keep unattended-upgrades and needrestart from restarting a service behind Pacemaker."""
+"""The settings that keep unattended-upgrades and needrestart from restarting a service that Pacemaker manages."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from quorate.lib.system.systemd import is_service_name
 
 
 def files(site: Site, host: Host) -> Iterator[ConfigFile]:
-    """Yield the files of *host*. They also take effect if one of the two programs is installed later."""
+    """Yield the settings of unattended-upgrades and needrestart for *host*, even if these are not installed yet."""
     units = []
     packages: list[str] = []
     for service in site.services.values():
@@ -36,7 +36,7 @@ def files(site: Site, host: Host) -> Iterator[ConfigFile]:
 
 
 def _runs_in_apache(service: Deployed) -> bool:
-    """Return whether the parameters move *service* into Apache, whose unit they then need not name."""
+    """Return whether the parameters of *service* make it run in Apache, even if they do not name Apache's unit."""
     defaults = {parameter.name: parameter.default or "" for parameter in service.agent.parameters}
     has_own_config = service.parameters.get("apache_config") != defaults.get("apache_config")
     return has_own_config or "/apache2" in service.parameters.get("binary", "")

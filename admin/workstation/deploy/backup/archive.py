@@ -39,7 +39,7 @@ class _Version(msgspec.Struct):
 
 
 class Manifest(msgspec.Struct, frozen=True, kw_only=True):
-    """What a backup says about itself.
+    """The description of a backup, which is stored in its archive as ``manifest.json``.
 
     Attributes:
         began: Seconds since 1970, on a node's clock.
@@ -71,11 +71,11 @@ class Writer:
         self._digests: dict[str, str] = {}
 
     def add(self, name: str, content: bytes) -> None:
-        """Add a small member."""
+        """Add the small file *name* to the archive."""
         self.add_stream(name, len(content), [content])
 
     def add_stream(self, name: str, size: int, chunks: Iterable[bytes]) -> None:
-        """Add a member whose *chunks* have *size* bytes in all."""
+        """Add the file *name* to the archive. Its content is *chunks*, which have *size* bytes in total."""
         header = tarfile.TarInfo(name)
         header.size = size
         header.mode = 0o600
@@ -99,9 +99,10 @@ class Writer:
 
 @contextmanager
 def create(path: Path) -> Iterator[Writer]:
-    """Yield a writer. The private file *path* appears only if the block succeeds. Raises Problem if it exists.
+    """Yield a writer for a new archive at *path*, which only its owner can read.
 
-    Raises Failed if it cannot be written. SIGKILL leaves a hidden file whose name ends with ``.partial``.
+    The file appears only if the ``with`` block succeeds. Raises Problem if *path* exists, and Failed if the file cannot
+    be written. SIGKILL leaves a hidden file whose name ends with ``.partial``.
     """
     _require_unused(path)
     try:
@@ -170,7 +171,7 @@ class Archive:
         self.secrets = {name.removeprefix(SECRETS): self._read(name) for name in names}
 
     def size(self, name: str) -> int:
-        """Return the bytes in the member *name*."""
+        """Return the size in bytes of the file *name* in the archive."""
         return self._members[name].size
 
     def chunks(self, name: str) -> Iterator[bytes]:

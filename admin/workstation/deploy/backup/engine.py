@@ -31,7 +31,7 @@ class Part:
 
 @dataclass(frozen=True)
 class Dump:
-    """The *parts* of a new backup. *details* is what the engine wants to know at a restore, such as its version."""
+    """A new database backup: its files (*parts*), and the *details* that a restore needs, such as the version."""
 
     parts: Sequence[Part]
     details: Mapping[str, str]
@@ -102,13 +102,13 @@ class RestorePlan:
 
 
 class Engine(Protocol):
-    """A kind of database. It is made from a Session that is locked and identified."""
+    """The backup and restore operations of one kind of database. Its Session must be locked and identified."""
 
     def dump(self) -> Dump:
-        """Write a consistent copy with every acknowledged commit to OUTGOING, which it creates. Raises Failed.
+        """Create the directory OUTGOING, and write a consistent backup with every acknowledged commit there.
 
-        It must not disturb a client or fill a disk. Only ``session.running`` may be reachable, and some of those
-        nodes may be sick.
+        The backup must not disturb a client or fill a disk. Possibly only the nodes in ``session.running`` are
+        reachable, and some of those nodes may be sick. Raises Failed.
         """
 
     def plan_restore(self, job: RestoreJob) -> RestorePlan:

@@ -46,11 +46,11 @@ class Journal:
         self.job_id, self.finished = max(progress, default=(new_id, 0))
 
     def forget_steps(self) -> None:
-        """Make sure that no earlier restore is resumed."""
+        """Remove the markers of the finished steps, so that no earlier restore is resumed."""
         markers.remove(self._cluster, self._cluster.nodes, self._written)
 
     def remaining(self, steps: Sequence[Step]) -> list[Step]:
-        """Return those of *steps* that no run has finished, changed so that each records its end."""
+        """Return the *steps* that no run has finished. Each returned step writes its marker when it finishes."""
         recording = [replace(step, apply=partial(self._apply, step, number)) for number, step in enumerate(steps, 1)]
         return recording[self.finished :]
 

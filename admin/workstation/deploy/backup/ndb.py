@@ -51,7 +51,8 @@ _OTHER_TABLES = (
     "SELECT CONCAT(table_schema, '.', table_name) FROM information_schema.tables WHERE engine <> 'ndbcluster' "
     "AND table_schema NOT IN ('mysql', 'sys', 'ndbinfo', 'performance_schema') LIMIT 1"
 )
-# An SQL node refuses writes until it has replaced its table definitions.
+# This query lists the NDB tables that an SQL node does not know yet. The DELETE matches no row and only tests for write
+# access: after a restore, an SQL node refuses writes until it has replaced its table definitions.
 _MISSING_TABLES = (
     f"DELETE FROM {sql_readiness.TABLE} WHERE node = ''; "
     "SELECT CAST(CONCAT(database_name, '.', table_name) AS BINARY) FROM ndbinfo.dictionary_tables "
@@ -105,7 +106,7 @@ class Ndb:
         data = self._data
         pacemaker = self._session.running_pacemaker()
         server, started = pacemaker.retry("the data nodes to be started or stopped", self._survey, _SURVEY_TIMEOUT)
-        # A stopped data node takes no part, so its machine may have a full or broken disk.
+        # Skip the stopped data nodes. They write no part of the backup, so a full or broken disk there does not matter.
         hosts = [node for node, number in data.ids.items() if number in started and node in self._session.running]
         memory = shell.decode(server, accounts.sql(self._cluster, server, _USED_MEMORY), int)
         if table := printable(accounts.sql(self._cluster, server, _OTHER_TABLES).strip()[:200]):
@@ -148,7 +149,7 @@ class Ndb:
                 # If this cleanup fails, the next backup removes the remaining files.
                 with suppress(Failed):
                     run(host, "end")
-        # ndb_restore would not notice that a part, and with it a share of the rows, is missing.
+        # Require a part from every started data node, because ndb_restore would not notice that rows are missing.
         if missing := started - {data.ids[part.node] for part in parts}:
             raise Failed(f"the part of data node {min(missing)} is missing. Try again when `quorate status` is OK")
         return Dump(parts, {"backup-id": number, "memory": str(memory * data.groups)})
@@ -182,7 +183,7 @@ class Ndb:
                 "Raise services.ndb-mgmd.parameters.data_memory, and run `quorate deploy`"
             )
         NdbSetup(self._cluster, self._session.site).require_mounted(data.ids)
-        # The local checkpoints take up to twice the size of the rows.
+        # Require space for the redo log and the local checkpoints, which take up to twice the size of the rows.
         space = [Space(node, data.datadir, data.redo_log + 2 * memory) for node in data.ids]
         kept = f"{data.datadir}/ndb_*_fs.before-restore-{job.id}"
         return RestorePlan(
@@ -205,7 +206,10 @@ class Ndb:
 
 
 class _Restore:
-    """The steps of *job*. All parts are loaded from one *node*, so the backup may have other nodes than the cluster."""
+    """The steps of the restore *job*.
+
+    All parts of the backup are loaded from one *node*, so the backup may come from a cluster with other nodes.
+    """
 
     def __init__(self, session: Session, data: _DataNodes, job: RestoreJob) -> None:
         numbers = [match[1] for match in map(_PART.fullmatch, sorted(job.parts)) if match]

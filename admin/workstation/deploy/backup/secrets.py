@@ -1,6 +1,6 @@
-"""The secrets in a backup, and whether a cluster with its own secrets can use the backup's data.
+"""Choose the secrets for a backup, and check that a cluster's own secrets work with a backup's data.
 
-A restore changes no secret. It brings the accounts in the restored data to the site's present passwords instead.
+A restore changes no secret. Instead, it gives the accounts in the restored data the site's current passwords.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _GUIDE = "See 'Secrets' in docs/guides/backup.md"
 
 
 def questions(session: Session, node: str) -> Questions:
-    """Return the survey's question for the keys with which Keystone on *node* encrypts the stored credentials."""
+    """Return the survey questions that read Keystone's credential keys on *node*."""
     keystone = session.site.services.get("keystone")
     if keystone is None or node not in keystone.hosts:
         return Questions()
@@ -68,7 +68,8 @@ def _require_credential_keys(session: Session, archive: Archive) -> None:
     indexes = sorted((index for index in saved if index.isdecimal() and index != keys.STAGED), key=int)
     for node, facts in session.members.items():
         for installed in facts.keys.values():
-            # Keystone rotates only when every credential has the primary key, so at most two keys are in use.
+            # Check the two newest keys. No older key is in use, because Keystone rotates its keys only when every
+            # credential is encrypted with the primary key.
             for index in indexes[-2:]:
                 if saved[index] not in installed.values():
                     raise Problem(

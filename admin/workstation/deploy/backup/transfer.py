@@ -46,12 +46,15 @@ def remove(cluster: Cluster, nodes: Iterable[str], directory: str) -> None:
 
 
 def size_of(cluster: Cluster, node: str, path: str) -> int:
-    """Return the bytes in the file or the directory *path*."""
+    """Return the size in bytes of the file or directory *path* on *node*."""
     return max(0, shell.decode(node, _run(cluster, node, "size", path), int))
 
 
 def reclaimable(cluster: Cluster, node: str, path: str) -> int:
-    """Return the bytes that removing *path* would free. It need not exist. Files with a second hard link free none."""
+    """Return the bytes that removing *path* would free, or 0 if it is missing.
+
+    Files with a second hard link are not counted.
+    """
     return max(0, shell.decode(node, _run(cluster, node, "reclaimable", path), int))
 
 

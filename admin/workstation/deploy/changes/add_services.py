@@ -122,7 +122,7 @@ def _additions(context: Context, live: etree._Element | None, stage: _Stage) -> 
 
 
 def _wait_started(context: Context) -> None:
-    """Wait for the topology's services that are in the CIB."""
+    """Wait until Pacemaker has started those services of the topology that are in the CIB."""
     pacemaker = context.session.pacemaker
     pacemaker.wait_started(context.cib.services_among(objects.primitives(pacemaker.cib())))
 

@@ -54,7 +54,8 @@ def back_up(session: Session, path: Path) -> None:
             with session.progress.step(f"writing {path}"):
                 _write(session, writer, dump, began)
         finally:
-            # This also cancels a copy that is still running. The next backup removes what an unreachable node keeps.
+            # Remove the backup's files from the nodes, which also cancels a copy that is still running. The next backup
+            # removes the files from a node that is unreachable now.
             _remove_copies(session)
     try:
         pacemaker.run(*_RECORD_TIME, f"--update={began}")

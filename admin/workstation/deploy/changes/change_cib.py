@@ -89,9 +89,9 @@ def load(context: Context) -> Iterator[Step]:
 
 
 def _install_unused_files(context: Context, node: NodeDiff) -> None:
-    """Install what nothing on *node* reads yet, and what the new CIB needs at once.
+    """Install the files that the new CIB needs at once, and that no running service on *node* reads.
 
-    That is a new file which a parameter names, and the files of a service that moves to this node.
+    These are the new files that a resource parameter names, and the files of a service that moves to this node.
     """
     session = context.session
     wanted = context.cib.wanted
@@ -110,7 +110,7 @@ def _install_unused_files(context: Context, node: NodeDiff) -> None:
 
 
 def load_for_members(context: Context) -> Iterator[Step]:
-    """Load the CIB once the members have changed. A node can get its attributes only after it has joined."""
+    """Load the CIB after nodes have joined or left. A node can get its attributes only after it has joined."""
     if context.diff.stopped or context.diff.leaving:
         yield Step("Load the CIB for these members, without new resources", context.cib.load_without_new_resources)
 

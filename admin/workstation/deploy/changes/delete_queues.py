@@ -15,7 +15,10 @@ from quorate.lib.errors import Failed
 
 
 def steps(context: Context, live: LiveState) -> Iterator[Step]:
-    """Yield the step that precedes the outage, because it needs running brokers. It loses no message."""
+    """Yield the step that deletes the empty classic queues. No message is lost.
+
+    The step comes before the outage, because it needs running brokers.
+    """
     session = context.session
     diff = context.diff
     if not diff.classic_queues:
@@ -35,7 +38,7 @@ def steps(context: Context, live: LiveState) -> Iterator[Step]:
                     f"was not changed, and the services are starting again. See {queues.GUIDE}"
                 )
         except (Failed, KeyboardInterrupt):
-            # Until they get their new configuration files, the services declare the deleted queues again.
+            # Start the services again. They still have their old configuration, so they recreate the deleted queues.
             session.pacemaker.release()
             raise
 

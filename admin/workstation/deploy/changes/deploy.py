@@ -30,7 +30,7 @@ from quorate.lib.cluster.parallel import call_each
 
 
 def plan_deployment(context: Context, *, bare: bool = False) -> Plan:
-    """Return the steps that bring the cluster to its topology. With *bare*, they end once it has formed."""
+    """Return the steps that bring the cluster to its topology. With *bare*, stop once the cluster has formed."""
     diff = context.diff
     if not diff.has_work:
         return Plan(list(_without_changes(context)), diff.warnings, has_changes=diff.adopts)
@@ -54,7 +54,7 @@ def _prepare_machines(context: Context) -> Iterator[Step]:
     package = install_packages.AgentsPackage()
     lacks_packages = any(node.packages or node.prepares_ndb for node in context.diff.nodes)
     yield from install_packages.build(context, package)
-    # If the fence agents are there already, a broken device is refused before anything has changed.
+    # If the fence agents are already installed, check the fence devices before anything is changed.
     if not lacks_packages:
         yield from checks.fence_devices(context)
     yield Step("Record a new revision in the site directory and on all nodes", partial(_begin, context))

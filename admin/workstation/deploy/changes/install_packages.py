@@ -21,7 +21,7 @@ from quorate.lib.errors import Failed
 
 @dataclass
 class AgentsPackage:
-    """The *content* of the .deb file, once the step of :func:`build` has run."""
+    """Holds the .deb file of quorate-agents. The step of :func:`build` sets *content*."""
 
     content: bytes = b""
 
@@ -37,7 +37,7 @@ def build(context: Context, package: AgentsPackage) -> Iterator[Step]:
 
 
 def install(context: Context, package: AgentsPackage) -> Iterator[Step]:
-    """Install what the nodes lack. Each gets Debian's packages first, which include the libraries of the agents."""
+    """Install the missing packages. Debian's packages come first, because the agents need their libraries."""
     session = context.session
     diff = context.diff
 
@@ -46,7 +46,8 @@ def install(context: Context, package: AgentsPackage) -> Iterator[Step]:
         units = projects.units(session.site, node.name)
         machines.install_packages(session.cluster, node.name, node.packages, agents, units)
 
-    # The next monitor runs the new agents. So they must work on one serving node before the next node gets them.
+    # Upgrade the running nodes one at a time. The next monitor already runs the new agents, so the agents must work on
+    # one node before the next node gets them.
     in_turn = [node for node in reversed(diff.running) if node.needs_agents]
     together = [node for node in diff.nodes if (node.packages or node.needs_agents) and node not in in_turn]
     if together:
@@ -70,7 +71,7 @@ def _package_lists(nodes: Sequence[NodeDiff]) -> list[str]:
 def _upgrade_agents(
     context: Context, nodes: Sequence[NodeDiff], install_on: Callable[[NodeDiff], None]
 ) -> Iterator[Step]:
-    """Upgrade one node at a time. After each, the services must work as they did before the first."""
+    """Upgrade the agents on one node at a time. After each node, the services must work as before the upgrade."""
     baseline: Baseline | None = None
 
     def upgrade(node: NodeDiff) -> None:
@@ -97,10 +98,13 @@ def _upgrade_agents(
 
 
 def _require_upgraded_nodes_to_work(context: Context, baseline: Baseline) -> None:
-    """Raise Failed if the agents from an earlier run have broken a service, which *baseline* treats as normal."""
+    """Raise Failed if the agents that an earlier run installed have broken a service.
+
+    *baseline* was taken after that run, so a comparison with the baseline would not show the damage.
+    """
     for node in context.diff.running:
         if markers.RESTART + SENTINEL in node.pending and not node.needs_agents:
-            # The files that a later step installs may repair the service.
+            # Ignore the services that get new files in a later step, because those files may repair them.
             repaired = [objects.primitive_of(context.cib.wanted, name) for name in node.restarts]
             baseline.require_like_peers(node.name, exempt=repaired)
 

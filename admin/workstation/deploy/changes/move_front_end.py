@@ -1,9 +1,10 @@
-"""Move the front end: serve the new URLs, put them in the catalog, restart its clients, and only then drop the old.
+"""Move the front end to new addresses, ports or names while the cluster serves.
 
-Until :func:`remove_old_front_end`, the context's files and CIB have both front ends. The new addresses start with that
-CIB, which :mod:`.change_cib` loads after :func:`add_new_listeners`.
+The order is: serve the new URLs, put them in Keystone's catalog, restart the catalog's clients, and remove the old
+URLs. Until :func:`remove_old_front_end`, the context's files and CIB have both front ends. The new addresses start with
+that CIB, which :mod:`.change_cib` loads after :func:`add_new_listeners`.
 
-Invariant: after every step, each URL in the catalog answers, and so does each one that a running service has read.
+Invariant: after every step, each URL in the catalog answers, and so does each URL that a running service has read.
 """
 
 from __future__ import annotations
@@ -70,7 +71,10 @@ def publish_new_urls(context: Context) -> Iterator[Step]:
 
 
 def restart_clients(context: Context, live: LiveState) -> Iterator[Step]:
-    """Update the nodes, except for HAProxy's files. A rollback of HAProxy's files would stop serving the new URLs."""
+    """Restart the catalog's clients with their new files, one node at a time.
+
+    HAProxy's files are left out, because after a rollback of those files HAProxy would not serve the new URLs.
+    """
     site = context.session.site
     update = _rolling_update(context, context.files, live)
     nodes = []
@@ -165,7 +169,10 @@ def _remove_old_resources(context: Context) -> None:
 
 
 def _wait_for_addresses(pacemaker: Pacemaker, started: Collection[str], stopped: Collection[str] = ()) -> None:
-    """Wait until these primitives have started or stopped. One instance of an alias is enough: a node may be down."""
+    """Wait until the primitives in *started* have started, and those in *stopped* have stopped.
+
+    One started instance of a DNS alias is enough, because a node may be down.
+    """
 
     def problems() -> list[str]:
         instances = pacemaker.status().instances

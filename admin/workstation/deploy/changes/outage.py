@@ -31,7 +31,7 @@ from quorate.lib.errors import Failed
 
 
 def steps(context: Context, live: LiveState) -> list[Step]:
-    """Return the steps of the outage. If each has an undo, they are undone when the services do not return."""
+    """Return the steps of the outage. If every step has an undo, they are undone if the services do not recover."""
     sequence = [
         *delete_queues.steps(context, live),
         *remove_nodes.stop(context),
@@ -58,8 +58,8 @@ def _stop_services(context: Context, live: LiveState) -> Step:
     diff = context.diff
 
     def mark() -> None:
-        # The markers force the next run into the outage too. So they are written after every check that can refuse the
-        # plan.
+        # Write the outage's markers only after every check that can refuse the plan, because the markers force the next
+        # run into the outage too.
         names = [*diff.outages, "corosync"] if diff.restarts_corosync else list(diff.outages)
         markers.add(session.cluster, session.cluster.nodes, [markers.STOP_EVERYWHERE + name for name in names])
 
@@ -95,7 +95,8 @@ def _stop_services(context: Context, live: LiveState) -> Step:
         f"Stop {', '.join(diff.outages)} on all nodes at once",
         stop,
         details=details,
-        # After an interruption, the files that this run replaces are no longer the last working files.
+        # Offer no undo after an interrupted outage, because the files that this run replaces are no longer the last
+        # working files.
         undo=None if diff.has_begun_outage else stop_again,
         interruption=outage_interruption(causes),
         outage_seconds=_outage_seconds(context, live),
@@ -213,7 +214,7 @@ def _move_endpoints(context: Context, live: LiveState) -> Iterator[Step]:
 
 
 def allow_plain_logins(context: Context) -> Iterator[Step]:
-    """Finish the switch from ``tls: all``, once the database runs again."""
+    """Let the database's accounts log in without TLS, after ``tls: all`` has been switched off."""
     if context.diff.ends_tls:
         yield Step("Let the database's accounts log in without TLS", context.session.accounts.allow_plain_logins)
 
@@ -226,20 +227,24 @@ def _start_services(context: Context) -> Step:
         session.pacemaker.release()
         finished = [markers.STOP_EVERYWHERE + name for name in diff.outages]
         markers.remove(session.cluster, session.cluster.nodes, finished)
-        # The database may have been down until now.
+        # Remove the accounts' TLS requirement now, because the database may have been down until now.
         if diff.ends_tls:
             session.accounts.allow_plain_logins()
         stopped = diff.outages.keys() & objects.primitives(session.pacemaker.cib())
         if stopped:
             session.pacemaker.wait_started(stopped)
 
-    # The services declare their queues when they start, and a rollback would not remove durable queues.
+    # This step has no undo if the queue type changes: the services declare their queues when they start, and a rollback
+    # would not remove durable queues.
     declares_queues = queues.CAUSE in diff.outages.values()
     return Step("Start the services again", start, undo=None if declares_queues else start)
 
 
 def _restart_other_services(context: Context, live: LiveState) -> Iterator[Step]:
-    """Make the services that have kept running read their files. Each reload of HAProxy keeps its own rollback."""
+    """Restart or reload the services that ran during the outage, so that they read their new files.
+
+    Each reload of HAProxy has its own rollback.
+    """
     if context.diff.restarts_corosync:
         return
     update = RollingUpdate(context.session, context.files, live, after_outage=context.diff.outages)

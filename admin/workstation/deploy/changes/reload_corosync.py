@@ -1,4 +1,4 @@
-"""Give a running Corosync new options or a new nodelist. What it cannot reload needs an :mod:`.outage`."""
+"""Give a running Corosync new options or a new nodelist. Other changes to Corosync need an :mod:`.outage`."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def steps(context: Context) -> Iterator[Step]:
 
     def restore(node: str) -> None:
         context.files.restore(NodeDiff(node, files=(CONFIGURATION,), restarts=frozenset({"corosync"})))
-        # Pacemaker may not answer, and the nodes may no longer hear each other.
+        # Reload Corosync on each node directly: Pacemaker may not answer, and the nodes may have lost contact.
         session.cluster.exec(node, ["corosync-cfgtool", "-R"])
 
     if context.diff.adding:

@@ -13,7 +13,10 @@ from quorate.admin.workstation.deploy.steps import Step
 
 
 def stop(context: Context) -> Iterator[Step]:
-    """Yield the steps that need the leaving nodes' names, which are lost once Pacemaker has removed the nodes."""
+    """Yield the steps that stop the leaving nodes, and delete the database accounts of their proxies.
+
+    These steps need the nodes' names, which are lost once Pacemaker has removed the nodes.
+    """
     session = context.session
     leaving = context.diff.leaving
     if not leaving:

@@ -90,7 +90,7 @@ def _resources(session: Session, live: LiveState, services: Sequence[str]) -> se
 
 
 def outages_without(session: Session, live: LiveState, resources: Collection[str], node: str) -> dict[str, str]:
-    """Return why some of *resources* do not serve while they are stopped on *node*, by their id."""
+    """Return ``{primitive id: cause}`` for each of *resources* that has an outage while it is stopped on *node*."""
     if len(session.cluster.nodes) == 1:
         return dict.fromkeys(sorted(resources), "the cluster has only one node")
     affected = [

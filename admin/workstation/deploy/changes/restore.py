@@ -100,10 +100,10 @@ def _identify(session: Session, archive: Archive) -> tuple[LiveState, Rendered]:
 
 
 def _require_dependencies(site: Site, live: LiveState) -> None:
-    """Raise Problem unless the services run that the restore needs, but neither stops nor starts.
+    """Raise Problem unless HAProxy, RabbitMQ and NDB's management server are running, if the CIB has them.
 
-    The readiness of those services is ignored, because the broken database or the stopped clients can make them
-    unready.
+    The restore needs these services, but neither stops nor starts them. Their readiness is ignored, because the broken
+    database or the stopped clients can make them unready.
     """
     for name in ("ndb-mgmd", "rabbitmq", "haproxy"):
         resource = objects.primitive_of(live.cib, name)
@@ -215,7 +215,7 @@ def _outage(
 
 def _start(session: Session, ban: str, resources: Collection[str], still_banned: Collection[str] = ()) -> None:
     pacemaker = session.pacemaker
-    # The damaged data may have made the services fail until Pacemaker stopped retrying.
+    # Clear the fail counts: the damaged data may have made the services fail until Pacemaker stopped retrying.
     for node in sorted({count.node for count in pacemaker.status().fail_counts if count.resource in resources}):
         pacemaker.forget_failures(resources, node)
     pacemaker.ban(ban, still_banned)
@@ -223,7 +223,7 @@ def _start(session: Session, ban: str, resources: Collection[str], still_banned:
 
 
 def _update_database(session: Session, archive: Archive, rendered: Rendered, services: Collection[Deployed]) -> None:
-    """Repeat what the deployments and rotations since the backup have done to the database."""
+    """Apply to the restored database the changes that deployments and rotations have made since the backup."""
     manifest = archive.manifest
     session.accounts.create(rendered)
     if manifest.requires_tls and not session.site.tls_everywhere:

@@ -73,7 +73,7 @@ class RollingUpdate:
         markers.remove(self.session.cluster, [node.name], finished)
 
     def _undo(self, node: NodeDiff) -> None:
-        """Put back the parameters, and the files that take effect without a restart.
+        """Restore the old parameters of *node*, and the old versions of the files that take effect without a restart.
 
         The other files are not restored. A restarted service that fails gets no more clients, whereas a proxy with a
         bad file keeps its clients.
@@ -94,7 +94,7 @@ class RollingUpdate:
         return Rollback(f"{', '.join(subjects)} on {node.name}", proxies=(node.name,) if reloaded.needs_update else ())
 
     def _reloaded_part(self, node: NodeDiff) -> NodeDiff:
-        """Return the part of *node* that takes effect without a restart."""
+        """Return those changes of *node* that take effect without a restart, such as a new haproxy.cfg."""
         if "haproxy" in self.after_outage:
             return NodeDiff(node.name)
         proxy = node.restarts & {"haproxy"}
@@ -153,7 +153,7 @@ class RollingUpdate:
 
 
 def restore_reloaded_files(session: Session, files: NodeFiles, node: NodeDiff) -> None:
-    """Put back the files of *node*, and reload its HAProxy if that reads them. Raises Failed."""
+    """Restore the old files of *node*, and reload its HAProxy if HAProxy reads one of them. Raises Failed."""
     files.restore(node)
     if "haproxy" in node.restarts:
         session.rollout.reload_proxy(node.name)

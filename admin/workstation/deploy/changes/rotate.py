@@ -42,7 +42,10 @@ def plan_rotation(session: Session, kinds: Collection[str]) -> Plan:
 
 
 def _plan_without_restarts(session: Session, stored: Mapping[str, bytes]) -> Plan:
-    """Plan only the Fernet keys. No other file is rendered, so an expired certificate cannot block this."""
+    """Plan a rotation of only the Fernet keys, which restarts no service.
+
+    No other file is rendered, so an expired certificate cannot block this rotation.
+    """
     session.identify(lambda node: rotate_fernet_keys.questions(session, node))
     session.require_deployed(may_be_stopped=session.cluster.nodes)
     summary = rotate_fernet_keys.choose_keys(session, stored)
@@ -94,7 +97,7 @@ def _plan_with_restarts(session: Session, kinds: Collection[str], stored: Mappin
 
 
 def _identify(session: Session, files: NodeFiles, kinds: Collection[str], stored: Mapping[str, bytes]) -> None:
-    """Render the *files* that the nodes should have now, and survey those. Raises Problem."""
+    """Render the *files* that the nodes should have now, and survey the nodes for these files. Raises Problem."""
 
     def questions(node: str) -> Questions:
         for_keys = rotate_fernet_keys.questions(session, node) if FERNET_KEYS in kinds else Questions()
@@ -102,7 +105,7 @@ def _identify(session: Session, files: NodeFiles, kinds: Collection[str], stored
 
     secrets = dict(stored)
     if CERTIFICATES in kinds and stored:
-        # The present certificates may have expired, and could then not be rendered.
+        # Discard the current certificates first, because rendering fails if a certificate has expired.
         rotate_certificates.discard_certificates(secrets)
     files.render(secrets)
     session.identify(questions)
@@ -112,7 +115,10 @@ def _identify(session: Session, files: NodeFiles, kinds: Collection[str], stored
 
 
 def _render_new_secrets(session: Session, files: NodeFiles, kinds: Collection[str]) -> tuple[list[NodeDiff], list[str]]:
-    """Render *files* with new certificates and passwords. Return what each node needs, and a sentence for each kind."""
+    """Render *files* with new certificates and passwords.
+
+    Return the changes that each node needs, and a summary sentence for each kind of secret.
+    """
     present = files.rendered
     summaries = []
     pending = frozenset({markers.RUN})

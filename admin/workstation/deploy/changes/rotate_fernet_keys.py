@@ -29,7 +29,7 @@ _TOKEN_DEFAULTS = {"expiration": "3600", "allow_expired_window": "172800"}
 
 
 def questions(session: Session, node: str) -> Questions:
-    """Return the questions for the keys on *node*, and for the lifetime of its tokens."""
+    """Return the survey questions that read the Fernet keys and the token lifetime on *node*."""
     if node not in _hosts(session):
         return Questions()
     config = session.site.services["keystone"].parameters["config"]
@@ -37,7 +37,10 @@ def questions(session: Session, node: str) -> Questions:
 
 
 def choose_keys(session: Session, present: Mapping[str, bytes]) -> str:
-    """Give *session* the *present* secrets with the next keys, and return a description. Raises Problem."""
+    """Choose the next Fernet keys, and give *session* the *present* secrets with these keys.
+
+    Return a description for the plan. Raises Problem.
+    """
     installed = {node: session.facts[node].keys.get(FERNET_KEYS, {}) for node in _hosts(session)}
     if not any(installed.values()):
         raise Problem("no node has Fernet keys, so nothing was changed: run `quorate deploy` first")
@@ -80,7 +83,10 @@ def promote_staged_key(files: dict[str, bytes], ages: Mapping[str, float], lifet
 
 
 def token_lifetime(site: Site, installed: Iterable[Mapping[str, str]] = ()) -> int:
-    """Return the most seconds for which a token is accepted, by the topology or by the *installed* options."""
+    """Return the longest time in seconds for which Keystone accepts a token.
+
+    Both the topology and the options that are *installed* on the nodes are considered.
+    """
     sources = [_TOKEN_DEFAULTS, site.config.options("openstack", "keystone", "token"), *installed]
     return sum(
         max(int(options[name]) for options in sources if options.get(name, "").isdecimal()) for name in _TOKEN_DEFAULTS

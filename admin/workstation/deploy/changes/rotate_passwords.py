@@ -52,7 +52,10 @@ def create_new_accounts(session: Session, files: NodeFiles) -> Step:
 
 
 def remove_old_accounts(session: Session) -> Step:
-    """Remove the old accounts. While a client such as a hypervisor uses one, each deployment has this step again."""
+    """Return the step that removes the accounts from before the rotation.
+
+    The accounts stay while a client, such as a hypervisor, uses one of them. Each deployment then repeats this step.
+    """
 
     def remove() -> None:
         clients = session.accounts.clients_of_old()

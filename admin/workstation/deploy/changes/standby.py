@@ -17,7 +17,7 @@ from quorate.admin.workstation.deploy.steps import Plan, Step, nothing_to_undo, 
 
 
 def plan_standby(session: Session, node: str) -> Plan:
-    """Identify the cluster, and return the step that takes *node* out. Changes nothing. Raises Problem."""
+    """Identify the cluster, and return the step that puts *node* in standby. Changes nothing. Raises Problem."""
     live = _identify(session, [node])
     running = {instance.resource for instance in live.status.instances if instance.clone and instance.node == node}
     outages = outages_without(session, live, running, node)
@@ -34,14 +34,14 @@ def plan_standby(session: Session, node: str) -> Plan:
 
 
 def plan_online(session: Session, nodes: Sequence[str]) -> Plan:
-    """Identify the cluster, and return the step that brings *nodes* back. Changes nothing. Raises Problem."""
+    """Identify the cluster, and return the step that ends the standby of *nodes*. Changes nothing. Raises Problem."""
     _identify(session, nodes)
     description = f"End the standby of {', '.join(nodes)}, and wait until the services are ready"
     return Plan([Step(description, partial(session.rollout.leave_standby, nodes), undo=nothing_to_undo)])
 
 
 def _identify(session: Session, nodes: Sequence[str]) -> LiveState:
-    """Raise Problem if a node other than *nodes* is out of service."""
+    """Identify the cluster, and return its live state. Raises Problem if a node outside *nodes* is out of service."""
     for node in nodes:
         session.cluster.address(node)
     with session.progress.step("examining the machines"):

@@ -18,7 +18,7 @@ from quorate.lib.cluster.parallel import call_each
 
 
 def stop_standalone_services(context: Context) -> Iterator[Step]:
-    """Stop what Debian's packages have started on the new machines."""
+    """Stop the services that Debian's packages have started on the new machines."""
     session = context.session
     nodes = [node for node in context.diff.nodes if node.is_new]
 
@@ -69,7 +69,7 @@ def start(context: Context) -> Iterator[Step]:
 
 
 def retry_failed_starts(context: Context) -> Iterator[Step]:
-    """Clear the starts that have failed before this run. The operator may have corrected the cause since then."""
+    """Clean up the failed starts from before this run, because the operator may have corrected their cause."""
     pacemaker = context.session.pacemaker
     has_failed_starts = context.live is not None and failed_starts(context.live.status)
     if has_failed_starts or context.diff.is_pending(markers.RUN):

@@ -28,7 +28,7 @@ def create_procedures(context: Context) -> Iterator[Step]:
 
 
 def rounds(context: Context) -> list[Sequence[NodeDiff]]:
-    """Return the updates of the running nodes. If both NDB and its clients change, each gets a round of its own."""
+    """Split the updates of the running nodes into rounds. If NDB and its clients both change, there are two rounds."""
     site = context.session.site
     nodes = context.diff.running
     clients = {service.name for service in site.services.values() if service.databases}

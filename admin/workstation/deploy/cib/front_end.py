@@ -48,7 +48,10 @@ class OldFrontEnd:
 def old_front_end(
     present: Collection[Listener], wanted: Collection[Listener], live: etree._Element, target: etree._Element
 ) -> OldFrontEnd:
-    """Compare the *present* listeners with the *wanted* ones, and the CIB *live* with its *target*."""
+    """Return the listeners, floating addresses and DNS aliases that are in use, but that the topology lacks.
+
+    This compares the *present* listeners with the *wanted* ones, and the CIB *live* with the CIB *target*.
+    """
     services = {listener.service for listener in wanted}
     sockets = {listener.socket for listener in wanted}
     listeners = {old.socket: old for old in sorted(present) if old.service in services and old.socket not in sockets}
@@ -57,7 +60,10 @@ def old_front_end(
 
 
 def may_end_urls(site: Site, present: Collection[Listener], wanted: Collection[Listener]) -> bool:
-    """Return whether an API loses a socket or changes its protocol, or its *present* listeners are unknown."""
+    """Return whether an API's URL may stop working.
+
+    That is so if an API loses a socket or changes its protocol, or if the *present* listeners are unknown.
+    """
     apis = {service.name for service in site.services.values() if service.is_http}
     before, after = (
         {(socket, "ssl" in options.split()) for service, socket, options in listeners if service in apis}
@@ -114,10 +120,11 @@ def resources(cib: etree._Element) -> dict[str, str]:
 
 
 def beside(live: etree._Element, topology: Topology, new_services: Collection[str]) -> etree._Element:
-    """Return a CIB for *topology* that changes no floating address of the CIB *live*, and repeats none.
+    """Return a CIB for *topology* whose new floating addresses can run beside those of the CIB *live*.
 
-    A new address gets a temporary resource while its final resource still holds the old address. The aliases of
-    *new_services* are left out, because they would have no address to publish.
+    No existing address is changed or defined twice. A new address gets a temporary resource while its final resource
+    still holds the old address. The aliases of *new_services* are left out, because they would have no address to
+    publish.
     """
     present = _hosts(objects.without_handover(live))
     ours = dict(topology.frontend.addresses).values()
@@ -144,10 +151,11 @@ def holders(live: etree._Element, wanted: etree._Element) -> dict[str, str]:
 
 
 def add_handover(cib: etree._Element, predecessors: Mapping[str, str], ending: Collection[str]) -> None:
-    """Make *cib* stop the resources *ending*, and start each key of *predecessors* after the stop of its value.
+    """Add constraints to *cib* that hand each address over from its old resource to its new resource.
 
-    Pacemaker cannot rename a resource. If the predecessor were only deleted, its stop could come last, and would then
-    remove the address from the interface.
+    *predecessors* maps each new resource to the old resource that must stop first. The constraints also stop the old
+    resources in *ending*. Pacemaker cannot rename a resource. If the old resource were only deleted, its stop could
+    come last, and would then remove the address from the interface.
     """
     (constraints,) = cib.findall("configuration/constraints")
     for name, predecessor in predecessors.items():

@@ -61,7 +61,10 @@ def primitive_of(cib: etree._Element, service: str) -> str:
 
 
 def changed_devices(live: etree._Element | None, wanted: etree._Element) -> tuple[str, ...]:
-    """Return the fence devices of *wanted* whose agent or agent's parameters are not in *live*, if there is one."""
+    """Return the fence devices of the CIB *wanted* that are new, or have another agent or other agent parameters.
+
+    They are compared with the CIB *live*. If *live* is None, all devices are new.
+    """
 
     def devices(cib: etree._Element) -> dict[str, object]:
         by_id: dict[str, object] = {}
@@ -82,7 +85,7 @@ def changed_devices(live: etree._Element | None, wanted: etree._Element) -> tupl
 
 
 def addresses(cib: etree._Element | None) -> set[str]:
-    """Return the floating addresses of *cib*, if there is one."""
+    """Return the floating addresses of *cib*, or an empty set if *cib* is None."""
     path = "configuration/resources//primitive[@type='IPaddr2']/instance_attributes/nvpair[@name='ip']/@value"
     return set() if cib is None else set(map(str, cib.xpath(path)))
 
@@ -110,7 +113,7 @@ def without(cib: etree._Element, resources: Collection[str]) -> etree._Element:
 
 
 def has_hold(cib: etree._Element) -> bool:
-    """Return whether *cib* has the constraint :data:`HOLD`."""
+    """Return whether *cib* has the constraint :data:`HOLD`, which keeps instances stopped during a change."""
     return cib.find(f"configuration/constraints/*[@id='{HOLD}']") is not None
 
 
@@ -123,7 +126,10 @@ def without_hold(cib: etree._Element) -> etree._Element:
 
 
 def with_ban(cib: etree._Element, constraint: str, resources: Collection[str]) -> etree._Element:
-    """Return a copy of *cib* in which the constraint with that id bans exactly the primitives *resources*, if any."""
+    """Return a copy of *cib* in which the constraint with the id *constraint* bans the primitives *resources*.
+
+    An earlier constraint with that id is replaced. If *resources* is empty, the constraint is only removed.
+    """
     result = copy.deepcopy(cib)
     for earlier in result.xpath("configuration/constraints/*[@id=$id]", id=constraint):
         _remove(earlier)
@@ -169,7 +175,7 @@ def with_settings(cib: etree._Element, other: etree._Element) -> etree._Element:
 
 
 def with_members(cib: etree._Element, adding: Collection[str], leaving: Collection[str]) -> etree._Element:
-    """Return a copy of *cib* as it will be once Pacemaker has added and removed those nodes, to check it beforehand."""
+    """Return a copy of *cib* with the nodes *adding* and without the nodes *leaving*, to check a change in advance."""
     result = copy.deepcopy(cib)
     for element in result.xpath("configuration/nodes/node | status/node_state"):
         if element.get("uname") in leaving:
@@ -195,7 +201,7 @@ def target(
     implied: Collection[str],
     postponed: Collection[str] = (),
 ) -> etree._Element:
-    """Return the CIB *live* with what *wanted* states, except for the top-level resources in *postponed*.
+    """Return the CIB *live* merged with the CIB *wanted*, except for the top-level resources in *postponed*.
 
     The resources, constraints, fencing levels and settings that the last run has *deployed* are removed if they are no
     longer wanted. Everything else stays: what an operator has added or set, and all tags, alerts and utilization.
@@ -203,7 +209,7 @@ def target(
     stale: set[str] = set()
     if deployed is not None:
         stale = set(map(str, deployed.xpath(f"{_OBJECTS}/@id"))) - set(wanted.xpath("configuration//@id"))
-        # The ids of fencing levels are only numbered, so they shift when a node is removed.
+        # Compare fencing levels by their content, because their ids are numbered and shift when a node is removed.
         dropped = set(map(level_key, deployed.xpath(_LEVELS))) - set(map(level_key, wanted.xpath(_LEVELS)))
         stale |= {level.get("id") for level in live.xpath(_LEVELS) if level_key(level) in dropped}
     pruned = without(live, stale)
@@ -256,7 +262,10 @@ def _deployed_settings(deployed: etree._Element) -> set[_Setting]:
 
 
 def _settings(cib: etree._Element) -> dict[tuple[str, str], dict[str, etree._Element]]:
-    """Return the nvpairs without a rule by their name, for the tag and the name of each owner in :data:`_SETTINGS`."""
+    """Return the nvpairs of *cib* that have no rule, as ``{(owner's tag, owner's name): {name: nvpair}}``.
+
+    :data:`_SETTINGS` lists the owners.
+    """
     # A topology's CIB omits op_defaults and the entries of remote nodes if they have no settings, so add them as empty.
     remotes = cib.xpath("configuration/resources/primitive[@type='remote']/@id")
     optional = [("op_defaults", ""), *(("node", str(name)) for name in remotes)]
@@ -264,7 +273,7 @@ def _settings(cib: etree._Element) -> dict[tuple[str, str], dict[str, etree._Ele
     for owners, sets in _SETTINGS.items():
         for owner in cib.xpath(f"configuration/{owners}"):
             pairs = owner.xpath(f"{sets}[not(rule)]/nvpair[@name]")
-            # Corosync assigns the ids of the nodes.
+            # Identify a node by its name, because Corosync assigns the ids of the nodes.
             name = owner.get("uname", owner.get("id", ""))
             settings[owner.tag, name] = {pair.get("name"): pair for pair in pairs}
     return settings

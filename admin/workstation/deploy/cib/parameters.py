@@ -44,10 +44,10 @@ def outdated(live: etree._Element, target: etree._Element, resource: str, nodes:
 
 
 def keeping(target: etree._Element, source: etree._Element, kept: Mapping[str, Collection[str]]) -> etree._Element:
-    """Return a copy of the CIB *target* in which some instances have the values that they have in the CIB *source*.
+    """Return a copy of the CIB *target* in which some instances keep their parameters from the CIB *source*.
 
-    *kept* has the ids of their primitives for each node. It must list every node, also those that keep nothing.
-    Reloadable parameters are not affected.
+    *kept* maps each node to the ids of the primitives that keep their parameters there. It must list every node, also
+    the nodes that keep nothing. Reloadable parameters are not affected.
     """
     result = copy.deepcopy(target)
     for resource in {resource for resources in kept.values() for resource in resources}:
@@ -75,7 +75,10 @@ def _is_shared(agent: str, name: str) -> bool:
 
 
 def _primitive(cib: etree._Element, resource: str) -> etree._Element | None:
-    """Return a cloned primitive with one of Quorate's agents, unless the operator has given it rules or references."""
+    """Return the cloned primitive *resource*, or None if its parameters cannot change one node at a time.
+
+    The primitive must have one of Quorate's agents, and no rules or id references that the operator has added.
+    """
     path = "configuration/resources/clone//primitive[@id=$id][@provider='quorate']"
     foreign = f"{_SETS}[rule or descendant-or-self::*/@id-ref][not(starts-with(@id, '{_NODE_SET}'))]"
     return next(iter(cib.xpath(f"{path}[not({foreign})]", id=resource)), None)

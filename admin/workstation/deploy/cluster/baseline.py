@@ -59,9 +59,10 @@ def _wrong_routes(report: Report) -> Counter[str]:
 
 
 class Baseline:
-    """Reads the cluster's status now. After a step, the cluster must work at least as well. Raises Failed.
+    """The cluster's status before a step. After the step, the cluster must work at least as well.
 
-    The routes of HAProxy count only on the nodes *proxies*, because the others may not have got the change yet.
+    The constructor reads the status, and raises Failed. HAProxy's routes count only on the nodes *proxies*, because the
+    other nodes may not have got the change yet.
     """
 
     def __init__(self, pacemaker: Pacemaker, proxies: Collection[str] = ()) -> None:
@@ -106,7 +107,8 @@ class Baseline:
                 harmful_since = time.monotonic()
             elif time.monotonic() - harmful_since >= HARM_TIMEOUT:
                 raise PermanentFailure(f"{harm[0].label}: {harm[0].cause}")
-            # A resource that was failing before can keep Pacemaker busy for ever.
+            # Limit the wait for the transition, because a resource that was already failing can keep Pacemaker busy for
+            # ever.
             has_waited = time.monotonic() - began > min(_TRANSITION_TIMEOUT, self._pacemaker.timeout / 2)
             if not (rows or is_settled or has_waited):
                 return ["Pacemaker has not finished its transition"]

@@ -62,7 +62,7 @@ _Result = TypeVar("_Result")
 
 
 class _NotYet(Failed):
-    """A wait must continue, because of *problems*."""
+    """Raised inside a wait while its condition does not hold yet. *problems* are the reasons."""
 
     def __init__(self, problems: Sequence[str]) -> None:
         super().__init__(problems[0])
@@ -70,7 +70,7 @@ class _NotYet(Failed):
 
 
 class PermanentFailure(Failed):
-    """Waiting longer would not help. Any other Failed only counts as a reason to keep waiting."""
+    """A failure that ends a wait at once. After any other Failed, the wait continues."""
 
 
 @dataclass(frozen=True)
@@ -94,7 +94,10 @@ class Pacemaker:
         self._waiting = threading.local()
 
     def gateway(self) -> Gateway:
-        """Return a node that is online. Just after the election of a DC, all nodes may still be joining."""
+        """Return an online node on which to run Pacemaker's commands.
+
+        This waits for such a node, because all nodes may still be joining just after the election of a DC.
+        """
         nodes: list[str] = []
 
         def problems() -> list[str]:
@@ -159,7 +162,7 @@ class Pacemaker:
         return hosts
 
     def load(self, change: Callable[[etree._Element], etree._Element]) -> None:
-        """Replace the configuration by what *change* makes of the live CIB, in one atomic step."""
+        """Replace the configuration with the result of ``change(live CIB)``, in one atomic step."""
         for attempt in range(1, _LOAD_ATTEMPTS + 1):
             gateway = self.gateway()
             live = parse(self.cluster.exec(gateway.node, ["cibadmin", "--query"]).out)
@@ -196,9 +199,10 @@ class Pacemaker:
         self.wait(f"{', '.join(sorted(resources))} to stop", lambda: self._active(resources, node))
 
     def ban(self, constraint: str, resources: Collection[str]) -> None:
-        """Make the constraint with the id *constraint* stop exactly *resources* on all nodes, and wait for that.
+        """Stop *resources* on all nodes with a constraint that has the id *constraint*, and wait until they stop.
 
-        Unlike :meth:`hold`, it does not expire. Without any resources, it is removed.
+        Unlike the constraint of :meth:`hold`, this constraint does not expire. If *resources* is empty, the constraint
+        is removed.
         """
         self.load(lambda live: objects.with_ban(live, constraint, resources))
         self.wait(f"{', '.join(sorted(resources))} to stop", lambda: self._active(resources, ""))
@@ -230,7 +234,10 @@ class Pacemaker:
         self.load(objects.without_hold)
 
     def forget_failures(self, resources: Collection[str], node: str) -> None:
-        """Erase the history of stopped instances that have any failure, which could delay or forbid their start."""
+        """Erase the history of the stopped *resources* that have failed on *node*.
+
+        A failure could block their start.
+        """
 
         def failed() -> set[str]:
             status = self.status()
@@ -258,7 +265,7 @@ class Pacemaker:
 
     def retry_failed_starts(self) -> None:
         """After a rollback, let Pacemaker try again the starts that have failed."""
-        # A start with the bad parameters may still be running.
+        # Wait for the transition first, because a start with the bad parameters may still be running.
         self.settle()
         if starts_to_retry(self.status(), attempts=1):
             self.clean_up()
@@ -272,8 +279,8 @@ class Pacemaker:
         return True
 
     def clear_failures(self) -> None:
-        """Wait until every instance is ready, and erase what they have recorded while their peers were away."""
-        # A cleanup starts the monitors again, and a busy node can make one of them report a warning again.
+        """Wait until every instance is ready, and erase the failures that were recorded while their peers were down."""
+        # Repeat the cleanup: it restarts the monitors, and on a busy node a monitor can report a warning again.
         for remaining in range(_CLEANUP_ROUNDS, -1, -1):
             # Wait for the end of the transition, by which time the restarted monitors have delivered their first
             # results.
@@ -303,7 +310,7 @@ class Pacemaker:
             instances = [
                 instance for instance in status.instances if instance.resource in resources and not instance.disabled
             ]
-            # crm_mon does not say where a stopped instance belongs.
+            # crm_mon shows no node for a stopped instance. So wait for that instance unless *node* already has one.
             here = {instance.resource for instance in instances if node and instance.node == node}
             waiting = [
                 instance
@@ -341,13 +348,13 @@ class Pacemaker:
         is_exempt: Callable[[Row], bool] = lambda row: False,
         evidence: Evidence = Evidence.FRESH,
     ) -> Report:
-        """Wait until every row of the status that *matters* is OK, and return that status.
+        """Wait until every status row for which ``matters(row)`` is true is OK, and return that status.
 
-        A row does not count if it only follows from the operator's choices, such as a topology without a sentinel.
-        A resource is ignored altogether if the row of one of its failing instances *is_exempt*.
+        A row is ignored if its problem follows from the operator's choices, such as a topology without a sentinel. A
+        whole resource is ignored if ``is_exempt(row)`` is true for one of its failing instances.
         """
-        # The wait before a node stops is short. One hung check must not use all of that time, or let the other results
-        # become outdated.
+        # Give each status at most half of a short wait, such as the wait before a node stops. One hung check must not
+        # use all of that time, or let the other results become outdated.
         limit = min(_STATUS_TIMEOUT, math.ceil(timeout / 2)) if timeout else _STATUS_TIMEOUT
 
         def ready_report() -> Report:

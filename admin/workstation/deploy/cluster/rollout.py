@@ -35,9 +35,10 @@ _BOOT_MARKER = "/run/quorate-deploy.boot"
 
 
 def restart_order(status: ClusterStatus, nodes: Sequence[str]) -> list[str]:
-    """Return *nodes* with the failed nodes first.
+    """Return *nodes* in the order in which to restart them.
 
-    Otherwise the order is reversed, because the first node is the SQL writer.
+    Nodes with a failed start come first. The other nodes follow in reverse order, because the first node is the SQL
+    writer.
     """
     working = [instance.node for instance in status.instances if instance.healthy and instance.clone]
     failed = {failure.node for failure in status.failures if failure.operation.endswith("_start_0")}
@@ -47,7 +48,7 @@ def restart_order(status: ClusterStatus, nodes: Sequence[str]) -> list[str]:
 
 
 def single_instances(site: Site) -> dict[str, str]:
-    """Map the name of each service whose clients have only one instance to the cause :data:`ONE_NODE`."""
+    """Return ``{service name: ONE_NODE}`` for each service that runs on only one node, except for the sentinel."""
     return {name: ONE_NODE for name, service in site.services.items() if name != SENTINEL and len(service.hosts) == 1}
 
 
@@ -62,7 +63,7 @@ def restart_outages(pacemaker: Pacemaker, site: Site, services: Collection[str])
 
 
 def _two_broker_outage(pacemaker: Pacemaker, site: Site) -> str:
-    """Return why the restart of one broker would also stop the only other one from serving, or ""."""
+    """Return why a cluster of two brokers stops serving while one broker restarts, or "" if it keeps serving."""
     broker = site.services.get("rabbitmq")
     if broker is None or len(broker.hosts) != 2:
         return ""
@@ -72,7 +73,7 @@ def _two_broker_outage(pacemaker: Pacemaker, site: Site) -> str:
     for node in (
         instance.node for instance in pacemaker.status().instances if instance.resource == resource and instance.healthy
     ):
-        # A broker that does not work must not prevent the change that repairs it.
+        # Ignore a failed query, because a broken broker must not prevent the change that repairs it.
         with suppress(Failed):
             _, queues = forget.read_cluster(Ctl(Gateway(pacemaker.cluster.remote, node)))
             is_classic = all(queue.kind == "classic" for queue in queues)
@@ -225,7 +226,7 @@ class Rollout:
         }
 
     def _require_peers(self, node: str, resources: Collection[str], *, may_repair: bool = False) -> None:
-        """Wait until the other nodes can do without those of *resources* that run on *node*."""
+        """Wait until the other nodes are ready to take over the clients of the *resources* that run on *node*."""
         running = self._resources_on(node).intersection(resources)
         peers = set(self._cluster.nodes) - {node}
         if all(member.name in self._cluster.nodes for member in self._pacemaker.status().nodes if not member.remote):
@@ -255,10 +256,10 @@ class Rollout:
             self._pacemaker.wait(what, lambda: self._queues_that_need(node))
 
     def _queues_that_need(self, node: str) -> list[str]:
-        """Describe the queues that cannot do without the broker on *node*. Raises Failed if the broker does not tell.
+        """Describe the queues that need the broker on *node* to stay available. Raises Failed if the check fails.
 
-        ``rabbitmq-upgrade await_online_quorum_plus_one`` would also wait for the sentinels' own queues, whose missing
-        replicas nobody repairs.
+        This does not use ``rabbitmq-upgrade await_online_quorum_plus_one``, which would also wait for the sentinels'
+        own queues. Nobody repairs the missing replicas of those queues.
         """
         for check in self._replica_checks:
             result = self._cluster.remote.run(node, ["rabbitmq-queues", check, "--formatter", "json"], timeout=TIMEOUT)
@@ -271,10 +272,10 @@ class Rollout:
 
     @contextmanager
     def _drained(self, node: str, services: Collection[str]) -> Iterator[None]:
-        """Send no new request to the HTTP *services* on *node*, and let those in progress end.
+        """Drain the HTTP *services* on *node* for the ``with`` block: send no new requests, and let current ones end.
 
-        The clients of NDB's SQL server move too. MySQL counts idle time in whole seconds, so its agent cannot close
-        a busy connection safely, but the client's pool replaces it between two requests.
+        NDB's SQL server is drained too. MySQL counts idle time in whole seconds, so the agent cannot close a busy
+        connection safely, but the client's pool replaces the connection between two requests.
         """
         proxied = [name for name in services if name in self._site.proxied]
         backends = [name for name in proxied if name == "ndb-sql" or self._site.services[name].is_http]

@@ -19,7 +19,7 @@ def stop(cluster: Cluster, nodes: Collection[NodeDiff]) -> None:
 
 
 def start(pacemaker: Pacemaker, nodes: Collection[NodeDiff]) -> None:
-    """Start Corosync on all *nodes* before Pacemaker, which would fence a listed node that it has not seen yet."""
+    """Start Corosync on all *nodes*, and only then Pacemaker, which would fence a node that it has not seen yet."""
     cluster = pacemaker.cluster
 
     def absent() -> list[str]:

@@ -73,7 +73,7 @@ def compare(session: Session, allowed: Collection[str] = ()) -> Context:
                 files.render(secrets, diff.moves_from.added_to(topology))
         release = session.facts[topology.nodes[0].name].system.removeprefix("debian ")
         diff = diff.with_warnings(preflight.check_services(session.site, release, diff.new_services))
-        # A removal that has finished may be repeated. The site remembers the id of every node that it has had.
+        # Accept --remove-node for a node that is already removed. The site keeps the id of every former node.
         for name in session.intent.removes:
             if name not in diff.leaving and f"{NODE_IDS}/{name}" not in secrets:
                 raise Problem(f"--remove-node: {session.cluster} has no node {name!r}, so nothing was changed")
@@ -133,7 +133,7 @@ def _compare_stopped_cluster(
 def _compare_running_cluster(
     session: Session, files: NodeFiles, cib: TargetCib, diff: ClusterDiff, live: LiveState
 ) -> ClusterDiff:
-    """Add what concerns the whole cluster to the differences of its nodes."""
+    """Return *diff*, which has the differences of the single nodes, with the cluster-wide differences added."""
     preflight.require_managed(live.status, session.cluster.nodes)
     known = [node.name for node in live.status.nodes if not node.remote]
     if objects.primitives(live.cib):

@@ -33,7 +33,10 @@ _UNKNOWN_CATALOG = (
 def with_endpoints(
     session: Session, files: NodeFiles, diff: ClusterDiff, live: LiveState, target: etree._Element
 ) -> ClusterDiff:
-    """Return *diff* with the changes in Keystone, and with the move or the outage that they need. Raises Problem."""
+    """Return *diff* with the changes to Keystone's catalog, and the front end move or outage that they need.
+
+    Raises Problem.
+    """
     site = session.site
     keystone = objects.primitive_of(live.cib, "keystone")
     if not keystone or "keystone" not in site.services:
@@ -70,7 +73,10 @@ def with_endpoints(
 
 
 def require_only_move(session: Session, diff: ClusterDiff, live: LiveState) -> None:
-    """Raise Problem unless the new haproxy.cfg, with which a move begins, fits the running services on every proxy."""
+    """Raise Problem if a move of the front end is combined with an outage, or with removing HAProxy from a node.
+
+    A move begins with the new haproxy.cfg, so that file must fit the running services on every proxy.
+    """
     for name, cause in diff.outages.items():
         raise _not_during_move(f"{name} must stop on all nodes, because {cause}")
     proxy = objects.primitive_of(live.cib, "haproxy")
@@ -95,7 +101,7 @@ def _with_catalog(session: Session, diff: ClusterDiff) -> ClusterDiff:
     pacemaker = session.running_pacemaker()
     keystone = Keystone(pacemaker.cluster, session.site, session.secrets)
     compare = partial(keystone.register, applies=False, may_bypass=True)
-    # A Keystone that does not work must not prevent the change that repairs it.
+    # Ignore a failed query, because a broken Keystone must not prevent the change that repairs it.
     with suppress(Failed):
         changes = pacemaker.retry("Keystone's catalog", compare, _CATALOG_TIMEOUT)
         return replace(diff, catalog=tuple(changes), knows_catalog=True)

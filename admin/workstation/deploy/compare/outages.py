@@ -33,7 +33,10 @@ COROSYNC = "Corosync must restart"
 
 
 def find(session: Session, diff: ClusterDiff, live: etree._Element, target: etree._Element) -> dict[str, str]:
-    """Return the primitives that stop on all nodes on the way from the CIB *live* to *target*, and to the new files."""
+    """Return ``{primitive id: cause}`` for the primitives that must stop on all nodes at the same time.
+
+    The causes are the change from the CIB *live* to *target*, and the new files.
+    """
     present = objects.primitives(live)
     if diff.restarts_corosync:
         devices = live.xpath("configuration/resources//primitive[@class='stonith']/@id")
@@ -67,7 +70,7 @@ def _stopped_by_pacemaker(live: etree._Element, target: etree._Element) -> dict[
 
 
 def incompatible_services(site: Site, nodes: Collection[NodeDiff], facts: Mapping[str, Facts]) -> dict[str, str]:
-    """Return the services that the running *nodes* could not restart beside unchanged peers."""
+    """Return ``{service name: cause}`` for the services whose changed instances cannot work with unchanged peers."""
     restarts = {name for node in nodes for name in node.restarts} - {SENTINEL}
     had_tls = any(facts[node.name].tls_everywhere for node in nodes)
     # Only the files of the broker and the database show whether TLS is on or off.
@@ -95,7 +98,7 @@ def incompatible_services(site: Site, nodes: Collection[NodeDiff], facts: Mappin
 
 
 def with_queue_type(session: Session, files: NodeFiles, diff: ClusterDiff, live: LiveState) -> ClusterDiff:
-    """Return *diff* with an outage of the brokers and their clients if the :mod:`.queues` change. Raises Problem."""
+    """Return *diff* with an outage of the brokers and their clients if the queue type changes. Raises Problem."""
     changed = [file for node in session.running for file in queues.changed_files(session.facts[node], files.of(node))]
     if not changed:
         return diff
@@ -109,7 +112,7 @@ def with_queue_type(session: Session, files: NodeFiles, diff: ClusterDiff, live:
 
 
 def including_new_parameters(diff: ClusterDiff) -> ClusterDiff:
-    """Return *diff* with all new parameters as part of its outage, if it has one, so that one rollback covers both."""
+    """If *diff* has an outage, move all parameter changes into that outage, so that one rollback covers both."""
     if not diff.outages:
         return diff
     causes = dict(diff.outages)

@@ -34,7 +34,8 @@ def with_broker_version(site: Site, secrets: Mapping[str, bytes], facts: Mapping
     hosts = site.services["rabbitmq"].hosts if "rabbitmq" in site.services else {}
     version = max((major(machine) for name, machine in facts.items() if name in hosts), default=0)
     others = {name: value for name, value in secrets.items() if name != BROKER_VERSION}
-    # If the first rendered files were installed by hand, their queues exist and keep their type.
+    # Let the broker's version choose the queue type only if no machine has rendered files yet. If such files were
+    # installed by hand, their queues exist and keep their type.
     if not any(options for machine in facts.values() for options in machine.options.values()):
         others.pop(ANY_BROKER, None)
     return others | ({BROKER_VERSION: b"%d\n" % version} if version >= MIRRORING_REMOVED_IN[0] else {})

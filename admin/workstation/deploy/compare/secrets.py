@@ -1,4 +1,4 @@
-"""Complete the site's secrets with what only the machines know."""
+"""Complete the site's secrets with values from the machines, such as node ids and rotated keys."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def completed_secrets(session: Session, stored: Mapping[str, bytes]) -> dict[str
 
 
 def _with_node_ids(session: Session, secrets: Mapping[str, bytes]) -> dict[str, bytes]:
-    """Return the site's *secrets* with the Corosync ids that are in use and that it does not know yet."""
+    """Return the site's *secrets*, and add the Corosync node ids that are in use but not yet recorded there."""
     result = dict(secrets)
     for facts in session.members.values():
         for name in (*session.cluster.nodes, *session.intent.removes):
@@ -40,7 +40,7 @@ def _with_keys_in_use(session: Session, secrets: dict[str, bytes]) -> dict[str, 
     hosts = {node: facts for node, facts in session.members.items() if node in keystone.hosts}
     for name in KEY_REPOSITORIES.values():
         own = keys.repository(secrets, name)
-        # Keystone's package creates random keys, which an interrupted run has not replaced yet.
+        # Ignore the keys of a node that an interrupted run has not configured yet: Keystone's package created them.
         installed = {
             node: facts.keys.get(name, {})
             for node, facts in hosts.items()

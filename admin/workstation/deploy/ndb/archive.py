@@ -85,7 +85,7 @@ class Archive:
                     self._add(target, entry, source.extractfile(member) if member.isfile() else None)
                 _require_layout(target.getmembers())
             self._copy.flush()
-            # The checksum is at the end of the compressed stream, which tarfile does not read.
+            # Read the compressed stream to its end to verify its checksum, because tarfile stops reading earlier.
             while source.fileobj and source.fileobj.read(_CHUNK):
                 pass
 

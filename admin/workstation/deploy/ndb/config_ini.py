@@ -31,9 +31,10 @@ def expected_files(site: Site, cib: etree._Element) -> list[ConfigFile]:
 
 
 def restarts(site: Site, node: NodeDiff, facts: Facts, expected: Sequence[ConfigFile]) -> set[str]:
-    """Return the services of *node* that need a new config.ini, which can also come from a new default.
+    """Return the NDB services on *node* that must restart because config.ini changes.
 
-    A data node would restart by itself, but only later, and the run would neither wait for that nor check it.
+    A new default of the agent can change the file too. A data node would restart by itself, but only later, and the run
+    would neither wait for that restart nor check it.
     """
     is_outdated = "ndb-mgmd" in node.new_parameters or any(
         file.path in facts.files and not facts.files[file.path].startswith(fingerprint(file).split()[0])

@@ -35,7 +35,7 @@ _INITIAL_OPTIONS = re.compile(r"--(basedir|plugin.dir|lower.case.table.names|inn
 
 
 class ServiceFacts(msgspec.Struct, forbid_unknown_fields=True):
-    """What a machine has for one service. *version* is "" unless its program runs and is part of MySQL Cluster."""
+    """The state of one NDB service on a machine. *version* is "" unless its program is a working MySQL Cluster's."""
 
     has_program: bool
     version: Annotated[str, msgspec.Meta(pattern=r"\A([0-9]{1,4}\.[0-9]{1,4}\.[0-9]{1,4})?\Z")]
@@ -73,9 +73,10 @@ class NdbSetup:
         return [self._site.services[name] for name in names if node in self._site.services[name].hosts]
 
     def plan(self, nodes: Collection[NodeDiff], sql_nodes: Collection[str] = ()) -> tuple[NodeDiff, ...]:
-        """Return *nodes* with what MySQL Cluster needs. Changes nothing. Raises Problem, or Failed for a bad answer.
+        """Return *nodes* with the installation and preparation that MySQL Cluster needs on each node.
 
-        *sql_nodes* have been set up before, so an empty directory there may be a volume that is not mounted.
+        The nodes in *sql_nodes* have been set up before, so an empty directory there may be a volume that is not
+        mounted. Changes nothing. Raises Problem, or Failed for an invalid answer.
         """
         hosts = [node.name for node in nodes if self._services(node.name)]
         if not hosts:
@@ -164,7 +165,7 @@ class NdbSetup:
         listed = ", and ".join(f"{place} has version {version}" for version, place in places.items())
         if len(places) > 1:
             raise _refusal(listed, f"Use one version of MySQL Cluster everywhere; {_UPGRADE}")
-        # A cluster that already works with another version can still be changed.
+        # Check the version only before an installation, so that a cluster with another version can still be changed.
         if installs and not all(_OLDEST <= tuple(map(int, version.split("."))) < _TOO_NEW for version in places):
             raise _refusal(listed, "Use MySQL Cluster 8.4 or 9.x")
 

@@ -88,7 +88,7 @@ def _has_ended(owner: str) -> bool:
     match = re.fullmatch(r"process ([0-9]{1,10}) on (.*)", owner)
     if match is None or match[2] != socket.gethostname():
         return False
-    # /proc is missing on some systems, and can hide the processes of other users.
+    # Test the process with signal 0, because /proc is missing on some systems and can hide other users' processes.
     try:
         os.kill(int(match[1]), 0)
     except (ProcessLookupError, OverflowError):

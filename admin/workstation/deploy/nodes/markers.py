@@ -1,4 +1,4 @@
-"""The journal of a node: the pending work that the next run could not observe, if this one were interrupted.
+"""Markers on a node record pending work, so that the next run can finish the work of an interrupted run.
 
 Each marker is an empty file in /var/lib/quorate-deploy. It is written before its work begins, and removed after it.
 Packages, files, the CIB and Keystone's catalog need none, because every run compares them with the topology.
@@ -38,7 +38,7 @@ _STEPS = (RUN, PREPARE, PASSWORDS, OLD_ACCOUNTS, PLAIN_LOGINS, MOVE, RESTORE)
 
 
 def is_valid(name: str) -> bool:
-    """Return whether *name* is a marker, and therefore a plain file name."""
+    """Return whether *name* is a valid name for a marker. Every valid name is a plain file name."""
     if name.startswith((RESTART, STOP_EVERYWHERE, RESTORE_STEP)):
         return re.fullmatch(r"[\w.-]{1,200}", name) is not None
     return name in _STEPS
@@ -55,6 +55,6 @@ def remove(cluster: Cluster, nodes: Collection[str], names: Collection[str]) -> 
 
 
 def _change(cluster: Cluster, nodes: Collection[str], action: str, names: Collection[str]) -> None:
-    # A name can contain the id of a primitive, which comes from a node.
+    # Skip invalid names, because a name can contain the id of a primitive, which comes from an untrusted node.
     if valid := sorted(filter(is_valid, names)):
         call_each(lambda node: shell.run(cluster.remote, node, "markers", action, *valid), nodes)

@@ -64,7 +64,7 @@ class CorosyncConf:
 
     @property
     def is_cluster(self) -> bool:
-        """Whether this is more than the one node on the loopback address that Debian's package configures."""
+        """Whether the file describes a real cluster. Debian's default file has only one node, on a loopback address."""
         return any(not node.addresses[0].startswith("127.") for node in self.nodes.values())
 
 

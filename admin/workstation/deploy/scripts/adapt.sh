@@ -16,7 +16,7 @@ fi
 # uWSGI exits if it cannot enter Keystone's AppArmor profile, for example in a container.
 ini=/etc/keystone/keystone-uwsgi.ini
 if [ ! -d /sys/kernel/security/apparmor ] && [ ! -L $ini ] && timeout 5 grep -qs ^apparmor-profile $ini && needs $ini; then
-    # The owner of the directory could replace the file by a link to one of root's.
+    # Edit the file as the directory's owner, who could replace the file with a link to one of root's files.
     runuser -u "$(stat -c %U /etc/keystone)" -- sed -i 's/^apparmor-profile/#&/; /^plugins/s/,apparmor//' $ini
 fi
 while [ $# -gt 0 ]; do
@@ -29,7 +29,7 @@ while [ $# -gt 0 ]; do
             !found { print } found && line != $1 { print line } { found = 0 }
             END { print address, name }' "$hosts" >"$new"
         sync "$new"
-        # In a container, the file is a mount point and cannot be replaced.
+        # Overwrite the file if mv fails. In a container, the file is a mount point and cannot be replaced.
         mv "$new" "$hosts" 2>/dev/null || { cat "$new" >"$hosts"; rm "$new"; }
     fi
     shift 2

@@ -13,7 +13,7 @@ ulimit -n "$(ulimit -H -n)"
 as_server() { setpriv --reuid="$user" --regid="$(id -g "$user")" --init-groups --reset-env "$@"; }
 sql() { as_server mariadb --no-defaults --user="$user" --socket="$socket" --batch --skip-column-names --execute="$1"; }
 
-# This returns once the member has applied all that any member has acknowledged.
+# Wait until this member has applied every write that any member has acknowledged.
 sql 'SET SESSION wsrep_sync_wait = 1; SELECT 1 FROM mysql.db LIMIT 1' >/dev/null
 
 if [ "$5" = desync ]; then

@@ -25,7 +25,7 @@ copy_method() { if can_link; then echo --link; else echo --reflink=auto; fi; }
 require_stopped() {
     status=0
     pgrep -u "$user" -x 'mariadbd|mysqld' >/dev/null || status=$?
-    # Only the exit code 1 means that there is no such process.
+    # Continue only if pgrep exits with 1, the only code that means that there is no such process.
     [ $status != 0 ] || fail "MariaDB is running, so $datadir was not touched"
     [ $status = 1 ] || fail "pgrep cannot tell whether MariaDB is running, so $datadir was not touched"
 }
@@ -47,7 +47,8 @@ examine() {
     if can_link; then echo true; else echo false; fi
 }
 
-# Arguments: STREAM. It has paths and options of its own, so it is opened by a user who cannot reach the present data.
+# Unpacks and prepares the backup. Argument: STREAM. The stream contains paths and options, so it is unpacked by a user
+# who cannot reach the current data.
 unpack() {
     trap discard EXIT
     discard
@@ -62,7 +63,8 @@ unpack() {
 
 discard() { rm -rf -- "$staged"; }
 
-# Arguments: DIRECTORY MARKER... The directory gets its name only when it has everything.
+# Copies the current data and the markers to DIRECTORY, which gets its name only when the copy is complete. Arguments:
+# DIRECTORY MARKER...
 keep() {
     kept=$1
     shift
@@ -79,7 +81,7 @@ keep() {
     sync "$parent"
 }
 
-# Arguments: those of keep. What stays in the directory belongs to the machine or to its packages.
+# Deletes the data and the markers, but not the files of the machine or of its packages. Arguments: those of keep.
 empty() {
     require_stopped
     [ -d "$1" ] || fail "the copy $1 is missing, so $datadir was not touched"
@@ -89,7 +91,7 @@ empty() {
     rm -f -- "$@"
 }
 
-# Arguments: UUID, and those of keep.
+# Replaces the data with the prepared backup, under the new cluster UUID. Arguments: UUID, and those of keep.
 install_backup() {
     uuid=$1
     shift
@@ -100,7 +102,7 @@ install_backup() {
     sync --file-system "$datadir/." "$parent"
 }
 
-# Arguments: those of keep. This leaves what Datadir.reset() of the agent leaves for a rebuild.
+# Empties the node so that it joins with an SST, as the agent's Datadir.reset() does. Arguments: those of keep.
 await_sst() {
     empty "$@"
     printf %s $no_uuid >"$datadir.joining"

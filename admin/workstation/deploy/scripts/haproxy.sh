@@ -6,17 +6,17 @@ undo=/run/quorate-deploy.undrain
 
 fail() { echo "$*" >&2 && exit 1; }
 
-# By default, socat waits half a second for the reply, and then succeeds without it.
+# Sends commands to HAProxy. By default, socat would wait only half a second, and then succeed without a reply.
 ask() { socat -t 8 - $socket; }
 
-# socat exits with 1 if it cannot connect. Any other failure says nothing about HAProxy.
+# Tests whether HAProxy listens. socat exits with 1 if it cannot connect. Any other failure is inconclusive.
 is_listening() {
     socat -u /dev/null $socket 2>/dev/null && return 0
     [ $? = 1 ] || fail "socat does not work; install it"
     return 1
 }
 
-# HAProxy answers a successful command with an empty line.
+# Sends commands that change HAProxy's state. HAProxy answers a successful command with an empty line.
 change() {
     reply=$(ask) || return 1
     [ -z "$reply" ] || { echo "HAProxy has refused the command: $reply" >&2 && return 1; }
@@ -29,11 +29,11 @@ drain() {
     # The timer does nothing if its own commands have already been sent.
     # shellcheck disable=SC2016
     setsid sh -c 'sleep 600; socat - "$1" <"$0"; rm "$0"' $undo.$$ $socket </dev/null >/dev/null 2>&1 &
-    # After a last semicolon, HAProxy would print its help.
+    # Remove the last semicolon, because HAProxy would answer it with its help text.
     { printf 'set server %s state drain;' "$@" && echo; } | sed 's/;$//' | change
 }
 
-# A new HAProxy has forgotten the states, and a reload may have removed a server. Neither is a failure.
+# Enables the drained servers again. It is no failure if HAProxy has restarted, or if a reload has removed a server.
 undrain() {
     for file in "$undo".*; do
         [ -e "$file" ] || continue
@@ -46,8 +46,8 @@ undrain() {
 
 worker() { echo 'show info' | ask 2>/dev/null | sed -n 's/^Pid: //p'; }
 
-# The new worker takes over the listeners, and the old one finishes its sessions. The master is found through the
-# socket, because Neutron's agents run their own HAProxy.
+# Reloads HAProxy: the new worker takes over the listeners, and the old worker finishes its sessions. The master is
+# found through the socket, because Neutron's agents run their own HAProxy.
 reload() {
     if ! is_listening; then
         # A stopped HAProxy reads the file when it starts. A running one may have a configuration without the socket.

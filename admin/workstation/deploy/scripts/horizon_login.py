@@ -40,7 +40,7 @@ def log_in(opener: urllib.request.OpenerDirector, server: str, password: str) ->
     form = {"username": "admin", "password": password, "domain": "Default", "auth_type": "credentials"}
     form |= {"region": "default", **dict(re.findall(r'name="(csrfmiddlewaretoken|region)" value="([^"]+)"', page))}
     url, page = read(opener, urllib.request.Request(login, urllib.parse.urlencode(form).encode(), {"Referer": login}))
-    # Every page has templates for error messages, and a message for browsers without JavaScript.
+    # Ignore scripts and noscript elements, which contain error templates and a JavaScript warning on every page.
     page = re.sub(r"(?s)<(script|noscript)\b.*?</\1>", "", page)
     if alert := re.search(r'(?s)class="[^"]*\balert-danger\b[^>]*>(.*?)</div>', page):
         text = html.unescape(re.sub(r"<[^>]*>", " ", alert[1]))

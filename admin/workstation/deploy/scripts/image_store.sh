@@ -13,7 +13,7 @@ case $1 in
         done
         ;;
     create)
-        # Glance also creates a missing directory.
+        # Create the directory if it is missing, as Glance does.
         mkdir -p -- "${2%/*}"
         umask 077
         touch -- "$2"

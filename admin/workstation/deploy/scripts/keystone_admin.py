@@ -43,7 +43,7 @@ class Keystone:
             project_domain_id="default",
         )
         self.session = Session(auth=login, verify=ca_bundle, timeout=TIMEOUT, user_agent="quorate")
-        # A proxy in root's environment is meant for apt, and must not get the password.
+        # Ignore any HTTP proxy in root's environment. That proxy is meant for apt, and must not get the password.
         self.session.session.trust_env = False
         try:
             self.catalog = login.get_access(self.session).service_catalog.catalog
@@ -64,7 +64,7 @@ class Keystone:
             raise SystemExit(describe_failure(f"{method} {url}", error)) from None
 
     def change(self, description: str, method: str, path: str, body: Any = None) -> Any:
-        """Record a change, and make it if that is wanted."""
+        """Add *description* to the list of changes, and send the request unless changes are only listed."""
         self.changes.append(description)
         return self.call(method, path, body) if self.applies else {}
 
@@ -126,7 +126,7 @@ def describe_failure(request: str, error: Exception) -> str:
     """Return one line with what the server has answered to *request*, or with why it has not."""
     if isinstance(error, exceptions.HttpError) and error.response is not None:
         return f"{request} returned {error.response.status_code}: {' '.join(error.response.text.split())[:200]}"
-    # The library's own message repeats the URL several times before it names the cause.
+    # Report the innermost cause, because the library's own message first repeats the URL several times.
     cause: BaseException = error
     while cause.__context__:
         cause = cause.__context__
@@ -134,9 +134,10 @@ def describe_failure(request: str, error: Exception) -> str:
 
 
 def main() -> None:
-    """Do what standard input asks for."""
+    """Carry out the JSON request on standard input."""
     wanted = json.load(sys.stdin)
-    # keystoneauth takes only one file, but a public endpoint can need the system's CAs and an internal one the site's.
+    # Combine the CAs, because keystoneauth takes only one file. A public endpoint can need the system's CAs, and an
+    # internal endpoint the site's CA.
     with tempfile.NamedTemporaryFile() as bundle:
         for path in (SYSTEM_CAS, wanted["ca_file"]):
             if Path(path).is_file():

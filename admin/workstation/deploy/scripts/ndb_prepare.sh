@@ -12,7 +12,8 @@ if ! id "$user" >/dev/null 2>&1; then
 fi
 
 provide() {
-    # Another account that can write somewhere on the path could redirect root with a link.
+    # Create the directory as the service's user if another account can write to a parent directory. That account could
+    # redirect root with a link.
     if namei --long "$1" 2>/dev/null | awk '/^d/ && ($2 != "root" || $1 ~ /^.....w|w.$/) { found = 1 } END { exit !found }'; then
         runuser -u "$user" -- mkdir -p -m 750 "$1"
     elif [ -z "$(find "$1/" -mindepth 1 -maxdepth 1 ! -name lost+found 2>/dev/null)" ]; then

@@ -46,13 +46,13 @@ set-aside)
     shift
     status=0
     pgrep -u "$user" -x 'ndbd|ndbmtd' >/dev/null || status=$?
-    # Only the exit code 1 means that there is no such process.
+    # Continue only if pgrep exits with 1, the only code that means that there is no such process.
     [ $status != 0 ] || fail "a data node is still running. Stop it, and try again"
     [ $status = 1 ] || fail "pgrep cannot tell whether a data node is running"
     for files in "$datadir"/ndb_*_fs; do
         [ -e "$files" ] || continue
         kept=$files.before-restore-$job
-        # These files should come from a load that failed. Nothing proves that, so they are kept too.
+        # Keep these files too. They probably come from a load that failed, but nothing proves that.
         [ ! -e "$kept" ] || kept=$files.unfinished-restore-$job-$(date +%s)
         as_user mv -T "$files" "$kept"
         [ ! -e "$datadir/quorate.timeline" ] || as_user mv -t "$kept" "$datadir/quorate.timeline"

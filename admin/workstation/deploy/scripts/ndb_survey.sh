@@ -9,7 +9,8 @@ exec 2>/dev/null
 flag() { if "$@" >/dev/null; then echo true; else echo false; fi; }
 has_files() { find "$1/" -mindepth 1 -maxdepth 1 ! -name lost+found -print -quit | grep -q .; }
 
-# The service's account may own the program, so root does not run it. A plain MySQL server has no NDB options.
+# Prints the program's version if it is part of MySQL Cluster. A plain MySQL server has no NDB options. Root does not
+# run the program, because the service's account may own it.
 version() {
     account=$(id -un "$2") || account=nobody
     if [ "$(id -u)" = 0 ]; then set -- setsid --wait runuser -u "$account" -- "$1"; else set -- "$1"; fi

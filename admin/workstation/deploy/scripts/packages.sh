@@ -32,15 +32,16 @@ explain_conflict() {
     return 1
 }
 
-# pyScss randomly fails the configuration of Horizon's package: https://github.com/Kronuz/pyScss/issues/323.
+# Retries a failed command once, because pyScss randomly fails the configuration of Horizon's package:
+# https://github.com/Kronuz/pyScss/issues/323.
 retry() { "$@" || { dpkg --configure --pending && "$@"; }; }
 
 # This directory exists while work is postponed, so the next run finishes that work after an interruption.
 postponed=/var/lib/quorate-postponed
 manage=/usr/share/openstack-dashboard/manage.py
 
-# Each of several hundred packages would start Python to compile its modules, on one processor.
-# Only this script's apt finds the replacement, which leaves private directories to the real program.
+# Postpones the compilation of Python modules. Otherwise each of several hundred packages would start Python, on one
+# processor. Only this script's apt finds the replacement program, which leaves private directories to the real one.
 postpone_compilation() {
     install -d -m 755 $postponed
     cat >$postponed/py3compile <<'END'
@@ -50,8 +51,8 @@ END
     chmod 755 $postponed/py3compile
 }
 
-# Horizon's package builds its static files, and does it again when openstack-dashboard-apache has changed WEBROOT.
-# It skips the build while manage.py is not executable.
+# Postpones the build of Horizon's static files, which would otherwise run again when openstack-dashboard-apache has
+# changed WEBROOT. Horizon's package skips the build while manage.py is not executable.
 postpone_static_files() {
     if [ ! -e $manage ] && ! dpkg-statoverride --list $manage; then
         touch $postponed/static
@@ -87,7 +88,7 @@ install_packages() {
     [ $status = 0 ] || exit $status
     [ -n "$last" ] || return 0
     retry apt install --no-upgrade --no-remove "$last"
-    # With other answers in debconf, WEBROOT has not changed.
+    # Build the static files if they are still missing. With other answers in debconf, WEBROOT has not changed.
     [ -d /var/lib/openstack-dashboard/static/dashboard ] || retry dpkg-reconfigure openstack-dashboard
 }
 

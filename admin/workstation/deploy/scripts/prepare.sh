@@ -5,7 +5,7 @@
 set -e
 units=$1 deadtime=$2
 
-# The plan may have waited for its confirmation for a long time.
+# Check again that the machine is unused, because the plan may have waited for its confirmation for a long time.
 if [ -e /var/lib/mysql/grastate.dat ] || grep -qs '<primitive ' /var/lib/pacemaker/cib/cib.xml; then
     echo "this machine has been part of a cluster, so its services were not touched"
     exit 1
@@ -17,7 +17,8 @@ if [ -d /run/systemd/system ]; then
         if [ "$(systemctl is-enabled "$unit" 2>/dev/null)" = enabled ]; then systemctl disable "$unit"; fi
         if [ "$(systemctl show -p LoadState --value "$unit")" = loaded ]; then set -- "$@" "$unit"; fi
     done
-    # In one transaction: an unconfigured service that keeps restarting would start the back ends that its unit wants.
+    # Stop all units in one systemd transaction. Otherwise an unconfigured service that keeps restarting would start the
+    # back ends that its unit wants.
     if [ $# -gt 0 ]; then
         systemctl stop "$@"
         systemctl reset-failed "$@" 2>/dev/null || true
@@ -33,7 +34,7 @@ for directory in /var/lib/pacemaker/cib /var/lib/rabbitmq/mnesia; do
 done
 
 if [ -n "$deadtime" ]; then
-    # Pacemaker reads this before there is a DC, which could change the CIB.
+    # Write dc-deadtime into an initial CIB, because Pacemaker reads it before there is a DC that could change the CIB.
     seed=$(mktemp)
     cibadmin --empty >"$seed"
     CIB_file=$seed crm_attribute --name dc-deadtime --update "$deadtime"

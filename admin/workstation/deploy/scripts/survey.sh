@@ -12,7 +12,8 @@ text() { printf '"%s"' "$(head -c 1048576 | base64 -w 0)"; }
 field() { printf '"%s": %s,\n' "$1" "$(text)"; }
 flag() { printf '"%s": %s,\n' "$1" "$(if grep -q .; then echo true; else echo false; fi)"; }
 
-# Service accounts own some of the directories. They can put a link, a FIFO or a huge file in the place of any file.
+# Prints a file, with limits on time and size. Service accounts own some of the directories, and can replace any file
+# with a link, a FIFO or a huge file.
 content() { timeout 5 dd if="$1" iflag=nofollow,nonblock bs=1M count=16 status=none; }
 roots_content() { [ "$(stat -c %u "$1")" = 0 ] && content "$1"; }
 digest() { content "$1" | sha256sum | cut -c -64; }

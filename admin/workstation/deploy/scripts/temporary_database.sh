@@ -4,7 +4,7 @@
 # Its programs are in DIRECTORY.programs/usr. They are only unpacked, because their packages conflict with Oracle's.
 datadir=$2 programs=$2.programs
 pkill -KILL -f "^mariadbd --no-defaults --user=[^ ]+ --datadir=$datadir "
-# The dying server may still create a file.
+# Try the removal twice, because the killed server may still create a file.
 rm -rf "$datadir" "$programs" 2>/dev/null || { sleep 1 && rm -rf "$datadir" "$programs"; } || exit
 [ "$1" = start ] || exit 0
 

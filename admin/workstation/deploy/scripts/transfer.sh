@@ -20,7 +20,7 @@ case $1 in
         ;;
     digest) sha256sum <"$path" ;;
     read) dd if="$path" iflag=skip_bytes,count_bytes skip="$3" count="$4" bs=1M status=none | base64 -w 0 ;;
-    # Gigabytes of dirty pages would hold up the database's own fsync.
+    # Sync each piece, because gigabytes of dirty pages would delay the database's own fsync.
     append) dd of="$path" oflag=append conv=notrunc,fsync bs=1M status=none ;;
     file-system)
         while [ ! -e "$path" ]; do path=$(dirname "$path"); done

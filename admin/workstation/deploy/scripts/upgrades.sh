@@ -6,7 +6,8 @@
 set -e
 export DEBIAN_FRONTEND=noninteractive LC_ALL=C
 
-# apt-daily.service may have the lock of the lists, for which DPkg::Lock::Timeout does not wait.
+# Waits until apt's package lists are unlocked. apt-daily.service may hold that lock, and DPkg::Lock::Timeout does not
+# wait for it.
 wait_for_lists() {
     for _ in $(seq 300); do
         lslocks --noheadings --notruncate --output PATH | grep -qx /var/lib/apt/lists/lock || return 0

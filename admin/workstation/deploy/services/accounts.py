@@ -98,7 +98,7 @@ class Accounts:
 
     def create(self, rendered: Rendered) -> None:
         """Create the accounts that the *rendered* files use. Only the health checks' existing accounts are reset."""
-        # A server that has started may still be joining, or be waiting for its promotion.
+        # Retry, because a server that has started may still be joining, or be waiting for its promotion.
         attempts = {
             "the database to accept the accounts": lambda: self._create_in_database(rendered),
             "the broker to accept the account": self._create_in_broker,

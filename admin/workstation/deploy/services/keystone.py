@@ -69,9 +69,10 @@ class Keystone:
         self._run(applies=True, users=[user._asdict() for user in users])
 
     def register(self, *, applies: bool, may_bypass: bool = False) -> list[str]:
-        """Return the changes that give Keystone the services' users and endpoints, and with *applies* make them.
+        """Compare Keystone's users and endpoints with the topology, and return the necessary changes as text.
 
-        With *may_bypass*, ask the instances themselves if the front end is not yet where the topology puts it.
+        With *applies*, also make the changes. With *may_bypass*, ask Keystone's instances directly if the front end is
+        not yet where the topology puts it.
         """
         services = [
             {
@@ -139,7 +140,7 @@ class Keystone:
             yield node, Location(wanted.server) if wanted.tls else Location(wanted.server, tls=True, ca_file=CA_FILE)
 
     def _run(self, instance: tuple[Node, Location] | None = None, **request: Any) -> list[str]:
-        """Send *request* through the front end, or from a node to its own *instance*."""
+        """Run keystone_admin.py with *request*, against the front end or directly against one Keystone *instance*."""
         first = (*self._nodes(), self._site.topology.nodes[0])[0]
         node, location = instance or (first, self._site.endpoint(self._site.services["keystone"], first))
         request |= {
@@ -160,7 +161,10 @@ class Keystone:
 
 
 def moved_endpoints(changes: Sequence[str], interface: str) -> list[tuple[SplitResult, SplitResult]]:
-    """Return the old and the new URL of each endpoint of *interface* that :meth:`Keystone.register` *changes*."""
+    """Return the old and the new URL of each moved endpoint of *interface*.
+
+    *changes* is the result of :meth:`Keystone.register`.
+    """
     pattern = MOVE.format(interface, r"(\S+)", r"(\S+)")
     matches = filter(None, (re.fullmatch(pattern, change) for change in changes))
     try:

@@ -1,4 +1,4 @@
-"""Create the schemas of the OpenStack services, Keystone's administrator, and Nova's cells. All can be repeated."""
+"""Create the OpenStack schemas, Keystone's administrator, and Nova's cells. Each operation can be repeated."""
 
 from __future__ import annotations
 
@@ -17,15 +17,18 @@ from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.admin.workstation.nodeconfig.site import LOOPBACK, Deployed, Site
 from quorate.lib.cluster.parallel import call_each
 
-# Nova fills these in from its own configuration, so the cells follow a change of the passwords.
-# See https://docs.openstack.org/nova/latest/admin/cells.html#template-urls-in-cell-mappings.
-# This also reproduces a URL with several hosts, in which Nova takes all up to the last "@" for the login.
+# A template URL for Nova's cells. Nova fills in the fields from its own configuration, so the cells follow a change of
+# the passwords. See https://docs.openstack.org/nova/latest/admin/cells.html#template-urls-in-cell-mappings. The
+# template also reproduces a URL with several hosts, in which Nova takes all up to the last "@" for the login.
 _SERVER = "{scheme}://{username}:{password}@{hostname}:{port}"
 _CELL_DATABASES = {"cell0": "nova_cell0", "cell1": "{path}"}
 
 
 def _for_each(migrate: Callable[[str], None], names: Collection[str]) -> None:
-    """Migrate three projects at a time. Each migration waits half of the time, but more would overload the node."""
+    """Call *migrate* for each project in *names*, three at a time.
+
+    Each migration waits for half of its time, but more than three would overload the node.
+    """
     slots = threading.Semaphore(3)
 
     def in_turn(name: str) -> None:
@@ -80,7 +83,10 @@ class Schemas:
         self._manage("keystone", node, [f"{self._configured('keystone', 'keystone-manage')} bootstrap"], env)
 
     def update_cells(self) -> None:
-        """Make the cells cell0 and cell1 follow Nova's configuration, if Nova is in the CIB. Raises Failed."""
+        """Make the cells cell0 and cell1 take their URLs from Nova's configuration, if Nova is in the CIB.
+
+        Raises Failed.
+        """
         nova = [service.name for service in self._site.services.values() if service.project == "nova"]
         live = self._pacemaker.cib()
         if not any(objects.primitive_of(live, name) for name in nova):
@@ -202,14 +208,15 @@ class Schemas:
         ) as url:
 
             def migrate(project: str) -> None:
-                # oslo.config prefers its environment to its files.
+                # Pass the options as environment variables, which oslo.config prefers to its files.
                 env = {
                     f"OS_{section}__{option}".upper(): f"{url}{name}?charset=utf8"
                     for (section, option), name in declarations.database_options(self._site, project).items()
                 }
                 self._migrate(project, node, env)
                 tables = {name: ndb_schemas.read(self._cluster, node, name) for name in empty if name in owned[project]}
-                # NDB changes one table at a time, and mostly waits. Other projects migrate in the meantime.
+                # Load one project at a time, because NDB changes one table at a time. Other projects migrate in the
+                # meantime.
                 with loading:
                     ndb_schemas.load(self._cluster, node, tables)
 

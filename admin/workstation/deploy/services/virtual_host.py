@@ -27,7 +27,7 @@ _QUEUES_PER_COMMAND = 100
 
 @dataclass(frozen=True)
 class DurableQueue:
-    """A queue that outlasts a restart of all brokers. One that does not answer counts as having messages."""
+    """A queue that survives a restart of all brokers. A queue that does not answer counts as having messages."""
 
     name: str
     is_classic: bool

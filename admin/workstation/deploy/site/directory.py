@@ -75,7 +75,7 @@ class SiteDirectory:
             raise Problem(f"cannot use {error.filename or self.path} ({error.strerror})") from None
 
     def state(self) -> SiteState:
-        """Read what identifies the site."""
+        """Return the site's record, the digest of its Corosync key, and the addresses of its nodes."""
         key = self.secrets().get(corosync.KEY_SECRET)
         with self._access():
             record = self._record()
@@ -115,7 +115,10 @@ class SiteDirectory:
             return output.read_secrets(self.secrets_path)
 
     def default_tls(self) -> TlsMode:
-        """Return the mode for a topology without the key ``tls``. A site that has no TLS is never switched to it."""
+        """Return the TLS mode for a topology without the key ``tls``.
+
+        An existing site without TLS stays without TLS.
+        """
         secrets = self.secrets()
         if corosync.KEY_SECRET not in secrets:
             return TlsMode.SERVICES

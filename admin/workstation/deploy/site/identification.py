@@ -35,7 +35,7 @@ def is_member(facts: Facts, site: SiteState) -> bool:
 
 
 def require_described(node: Node, facts: Facts) -> None:
-    """Refuse a machine that is not the one that *node* describes, or whose system is not supported."""
+    """Refuse a machine that does not match the topology's *node*, or whose operating system is not supported."""
     if facts.system not in [f"debian {release}" for release in projects.RELEASES]:
         raise Problem(f"{node.name} runs {facts.system}, but only Debian {' and '.join(projects.RELEASES)} work")
     if facts.hostname.partition(".")[0] != node.name.partition(".")[0]:
@@ -95,9 +95,9 @@ def require_same_cluster(site: SiteState, topology: Topology, machines: Mapping[
 
 
 def require_current(site: SiteState, machines: Mapping[str, Facts]) -> None:
-    """Refuse a site directory that has missed a change.
+    """Refuse a site directory that is out of date, because it lacks a change that has reached a node.
 
-    A node may be behind the directory, if a run was interrupted.
+    A node may have an older revision than the directory, if a run was interrupted.
     """
     for node, facts in machines.items():
         if not (facts.record and has_key(facts, site)):

@@ -22,7 +22,7 @@ Repository = Mapping[str, bytes]
 
 
 def repository(secrets: Mapping[str, bytes], name: str) -> dict[str, bytes]:
-    """Return the repository *name* among the *secrets* of a site."""
+    """Return the keys of Keystone's key repository *name* by index, from the *secrets* of a site."""
     return {path.partition("/")[2]: key.strip() for path, key in secrets.items() if path.startswith(f"{name}/")}
 
 

@@ -17,7 +17,7 @@ from quorate.cib.topology.model import SENTINEL
 
 
 class TargetCib:
-    """What the topology of *session* asks of the CIB. Raises Problem if the site directory cannot be read.
+    """The CIB that the topology of *session* asks for. Raises Problem if the site directory cannot be read.
 
     Attributes:
         wanted: The topology's CIB.
@@ -51,7 +51,10 @@ class TargetCib:
         return set(objects.primitives(self.wanted).values()) - {*present, *devices}
 
     def services_among(self, primitives: Collection[str]) -> set[str]:
-        """Return those ids of *primitives* that run a service of the topology, unlike an address or a fence device."""
+        """Return those *primitives* that run a service of the topology.
+
+        Addresses and fence devices are not services.
+        """
         names = (*self._session.site.services, "haproxy", "memcached", SENTINEL)
         return {objects.primitive_of(self.wanted, name) for name in names}.intersection(primitives)
 
@@ -63,9 +66,9 @@ class TargetCib:
         wanted: etree._Element | None = None,
         kept: Collection[str] = (),
     ) -> etree._Element:
-        """Return the CIB *live* with what the topology states, except for the top-level resources in *postponed*.
+        """Return the CIB *live* merged with the topology's CIB, except for the top-level resources in *postponed*.
 
-        An intermediate stage can have another *wanted* CIB, and top-level resources that are *kept* for now.
+        An intermediate stage can pass another *wanted* CIB, and the top-level resources that are *kept* for now.
         """
         deployed = None if self.deployed is None else objects.without(self.deployed, kept)
         wanted = self.wanted if wanted is None else wanted
@@ -73,7 +76,10 @@ class TargetCib:
         return objects.target(objects.without_handover(live), wanted, deployed, implied, postponed)
 
     def current_stage(self, live: etree._Element, postponed: Collection[str] = ()) -> etree._Element:
-        """Like :meth:`merged`, but with the :attr:`old_parameters` and :attr:`both_front_ends`."""
+        """Return the CIB for the current stage of the deployment.
+
+        This is :meth:`merged`, except that it keeps the :attr:`old_parameters`, and has both front ends during a move.
+        """
         if self.both_front_ends is None:
             target = self.merged(live, postponed)
         else:
@@ -101,12 +107,12 @@ class TargetCib:
 
     def take_checkpoint(self) -> None:
         """Remember the live CIB for :meth:`restore` and :meth:`restore_parameters`. Raises Failed."""
-        # If the query fails, an undo must not return to the checkpoint of an earlier step.
+        # Clear the checkpoint first. If the query fails, an undo must not return to an earlier step's checkpoint.
         self._checkpoint = None
         self._checkpoint = self._pacemaker.cib()
 
     def restore(self) -> None:
-        """Take back what has been loaded since the checkpoint. Raises Failed."""
+        """Undo the CIB changes that were loaded since :meth:`take_checkpoint`. Raises Failed."""
         before = self._checkpoint
         if before is not None:
             self._pacemaker.load(partial(objects.reverted, before=before, after=self.current_stage(before)))

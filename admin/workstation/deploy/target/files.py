@@ -26,7 +26,7 @@ _RELOAD_LOGIND = "! systemctl --quiet is-active systemd-logind || systemctl relo
 
 
 def run_installer(session: Session, node: str, files: Sequence[ConfigFile], options: Sequence[str]) -> None:
-    """Run install.sh for *files* on *node*. Raises Failed with its refusal, after which it has changed nothing."""
+    """Run install.sh for *files* on *node*. If the script refuses, it has changed nothing, and this raises Failed."""
     argv = ["sh", "-s", "--", "--from-deploy", *options]
     result = session.cluster.exec(node, argv, stdin=install_script(node, files), timeout=300, check=False)
     if result.rc:
@@ -82,7 +82,7 @@ class NodeFiles:
         self._run(node, ["--dry-run", "--before-outage"] if before_outage else ["--dry-run"])
 
     def install(self, node: NodeDiff) -> None:
-        """Install the files of *node*. Its restarts are recorded first, so that an interruption cannot lose them."""
+        """Install the files of *node*. The pending restarts are recorded first, so an interruption cannot lose them."""
         if node.replaces_keys:
             self._session.directory.touch_primary_fernet_key()
         self._replace(node, f"--backup={self._backup}")
