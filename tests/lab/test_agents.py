@@ -185,7 +185,7 @@ def test_deep_monitor_synchronises_an_unsynchronised_mirror(lab: Lab) -> None:
 
 
 def test_world_readable_credentials_are_a_warning(shared_lab: Lab) -> None:
-    path = "/etc/keystone/keystone.conf"
+    path = "/etc/keystone/keystone.conf.d/60-quorate.conf"
     shared_lab.exec(NODE, ["chmod", "0644", path])
     try:
         result = run_action(shared_lab, "keystone", "validate-all")
