@@ -11,10 +11,12 @@ from pathlib import Path
 
 import pytest
 
-from quorate.lab.docker.lab import Lab
+from quorate.lab.docker import engine
+from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.docker.restore import LabRestorer
 from quorate.lab.faults.composed import draw
 from quorate.lib.cluster.parallel import call_each
+from tests.support.lab.environment import NAME
 
 pytestmark = [pytest.mark.stage("address"), pytest.mark.timeout(900)]
 
@@ -22,6 +24,12 @@ SEED = int(os.environ.get("QUORATE_SEED") or random.randrange(10**6))
 FAULTS = 10
 MOMENTS = (5, 15, 60)
 """Seconds after the fault has begun."""
+
+
+@pytest.fixture(scope="module")
+def shared_lab() -> Lab:
+    """The running lab, whatever its topology."""
+    return open_lab(NAME, engine.connect())
 
 
 def first_cause(lab: Lab, directory: Path, moment: int, node: str) -> list[str]:

@@ -14,16 +14,23 @@ from quorate.admin.node.status.command import collect
 from quorate.admin.workstation.cluster import File
 from quorate.admin.workstation.deploy.services.accounts import sql
 from quorate.lab.cluster import health
-from quorate.lab.docker import state
-from quorate.lab.docker.lab import Lab
+from quorate.lab.docker import engine, state
+from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lib.cluster.remote import Unreachable
 from quorate.lib.errors import Failed
 from quorate.lib.ocf.declare import PID_FILE
+from tests.support.lab.environment import NAME
 from tests.support.lab.procedures import under_load
 
 pytestmark = pytest.mark.stage("tools")
 
 APIS = ("ping-keystone", "ping-nova-api")
+
+
+@pytest.fixture(scope="module")
+def shared_lab() -> Lab:
+    """The running lab, whatever its topology."""
+    return open_lab(NAME, engine.connect())
 
 
 def quorate(lab: Lab, *arguments: str | Path, rc: int = 0) -> str:

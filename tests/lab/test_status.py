@@ -16,14 +16,22 @@ from quorate.admin.node.status.model import CLUSTER, Report, Verdict
 from quorate.admin.node.status.observation import Observation
 from quorate.admin.workstation import bundle
 from quorate.lab.cluster.config import FENCING_SECRET
-from quorate.lab.docker.lab import Lab
+from quorate.lab.docker import engine
+from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.docker.restore import LabRestorer
 from quorate.lab.faults.composed.aliases import service_fault, sickness
 from quorate.lab.faults.composed.names import parse
 from quorate.lib.cluster.status_codes import Code
+from tests.support.lab.environment import NAME
 from tests.support.lab.ssh import ssh_workstation
 
 pytestmark = pytest.mark.stage("tools")
+
+
+@pytest.fixture(scope="module")
+def shared_lab() -> Lab:
+    """The running lab, whatever its topology."""
+    return open_lab(NAME, engine.connect())
 
 
 def outcome(rc: int, output: str) -> tuple[int, list[str], list[str]]:
