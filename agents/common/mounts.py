@@ -49,10 +49,20 @@ def require_recorded_mount(files: Files, instance: str) -> None:
         raise OcfError(ERR_ARGS, f"{recorded} is not mounted: mount it. If it is no longer used, delete {record}")
 
 
-def missing_mounts(files: Files) -> list[tuple[str, str]]:
-    """Return each configured mount point that is not mounted, with the file that configures it. Raises OSError."""
+def missing_mounts(files: Files, *, above: str = "") -> list[tuple[str, str]]:
+    """Return each configured mount point that is not mounted, with the file that configures it. Raises OSError.
+
+    With *above*, only the mount points at or above that path count. Links in *above* are not followed.
+    """
     mounted = ["/", *_mount_points(files, MOUNTED)]
-    return [(point, source) for point, source in _configured_mounts(files) if os.path.realpath(point) not in mounted]
+    missing = []
+    for point, source in _configured_mounts(files):
+        if above and not _is_below(above, point):
+            continue
+        # Do not resolve a point that is listed as mounted, because realpath() blocks if its NFS server hangs.
+        if point not in mounted and os.path.realpath(point) not in mounted:
+            missing.append((point, source))
+    return missing
 
 
 def require_outside(data_path: str, missing: list[tuple[str, str]]) -> None:

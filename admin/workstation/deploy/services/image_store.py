@@ -8,30 +8,14 @@ from quorate.admin.workstation.cluster import Cluster
 from quorate.admin.workstation.deploy import shell
 from quorate.admin.workstation.nodeconfig.openstack import FRAGMENT
 from quorate.admin.workstation.nodeconfig.site import Site
-from quorate.agents.openstack import oslo_config
+from quorate.agents.openstack import glance_stores, oslo_config
 from quorate.lib.cluster.remote import TimedOut
 from quorate.lib.untrusted import printable
 
 SERVICE = "glance-api"
 ADVICE = "See 'Share the image store' in docs/guides/first-server.md"
-_DEFAULT_DIRECTORY = "/var/lib/glance/images"
 _STORE_OPTIONS = ("enabled_backends", "default_store", "filesystem_store_datadir", "filesystem_store_datadirs")
 _MAX_REFERENCE_DEPTH = 10
-
-
-def directories(options: oslo_config.Options) -> list[str]:
-    """Return a directory of each file store to which Glance writes with *options*, which are by section and name.
-
-    See https://docs.openstack.org/glance/latest/admin/multistores.html.
-    """
-    single = f"glance_store:{options.get(('glance_store', 'default_store'), 'file')}"
-    paths = []
-    for store in (options.get(("DEFAULT", "enabled_backends")) or single).split(","):
-        section, _, kind = (part.strip().lower() for part in store.partition(":"))
-        if kind in ("file", "filesystem"):
-            one_of_several = options.get((section, "filesystem_store_datadirs"), "").partition(":")[0]
-            paths.append(one_of_several or options.get((section, "filesystem_store_datadir"), _DEFAULT_DIRECTORY))
-    return paths
 
 
 def problem(cluster: Cluster, site: Site) -> str:
@@ -71,7 +55,7 @@ def problem(cluster: Cluster, site: Site) -> str:
             break
         names |= referenced
     unset = referenced - {name for _, name in options}
-    for directory in directories(oslo_config.expand(options)):
+    for directory in glance_stores.directories(oslo_config.expand(options)):
         if missing := unset & oslo_config.references(directory):
             return f"Glance's image store {printable(directory)} refers to {min(missing)}, which is not set on {first}"
         path = f"{directory}/.quorate-{secrets.token_hex(8)}"
