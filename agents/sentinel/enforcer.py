@@ -51,6 +51,7 @@ class Enforcer:
         """
         banned = self._banned_peers(view.judgement)
         self._blocker.update(self._blocks(view))
+        self._blocker.retry_flushes(self._exchange.addresses.values())
         self._blocker.cut_off(view.situation, banned, self._instances.engines(), self._exchange.addresses)
         for ban in view.judgement.bans_in_force().values():
             if ban.finding.node == view.situation.node:

@@ -8,9 +8,9 @@ Every block is a lease in the kernel, so it ends by itself if the sentinel is ki
 
 from __future__ import annotations
 
+import errno
 import time
 from collections.abc import Collection, Mapping
-from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
@@ -20,7 +20,7 @@ from quorate.agents.sentinel.background import Tasks
 from quorate.agents.sentinel.decide.reports import Situation
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.lib.ocf import Log
-from quorate.lib.probes.tcp import HealthCheckError, ProbeConnection
+from quorate.lib.probes.tcp import HealthCheckError, NotConnectedError, ProbeConnection
 from quorate.lib.system.addresses import bracketed, is_ipv6
 from quorate.lib.system.deadline import Deadline
 
@@ -32,6 +32,7 @@ LEASE = 15
 """Seconds until a block expires. A restarted sentinel can renew the block within that time."""
 COMMAND_TIMEOUT = 3.0
 FLUSH_TIMEOUT = 0.5
+FLUSH_INTERVAL = 1.0
 
 Endpoints = frozenset[tuple[str, int]]
 
@@ -103,6 +104,7 @@ class Blocker:
         # Blocks from an earlier run of the sentinel need no removal, because they expire.
         self._loaded = Blocks()
         self._renew_at = 0.0
+        self._unflushed: set[tuple[str, int]] = set()
         self._disconnected: dict[str, str] = {}
         self._closed: frozenset[Sessions] = frozenset()
 
@@ -112,6 +114,12 @@ class Blocker:
             self._tasks.start(
                 "change the blocks of sick nodes", partial(self._load, blocks), interval=0.1, then_wake=True
             )
+
+    def retry_flushes(self, peers: Collection[str]) -> None:
+        """Empty the caches that did not answer when their blocks ended, if *peers* still has their IP addresses."""
+        for cache in self._unflushed - self._loaded.caches:
+            if cache[0] in peers:
+                self._tasks.start(f"empty the cache {cache}", partial(self._flush, cache), interval=FLUSH_INTERVAL)
 
     def is_blocked(self, address: str, engine: Engine) -> bool:
         """Return whether the member of *engine* at *address* is blocked. An SQL node of NDB has nothing to block."""
@@ -150,7 +158,10 @@ class Blocker:
 
     def _load(self, blocks: Blocks) -> None:
         for cache in self._loaded.caches - blocks.caches:
+            self._unflushed.add(cache)
             self._flush(cache)
+            if cache in self._unflushed:
+                self._log.warning(f"The cache on {cache[0]} may have stale entries. It is emptied once it answers.")
         result = self._cluster.run(["nft", "-f", "-"], COMMAND_TIMEOUT, stdin=ruleset(blocks))
         if result.rc:
             raise OSError(result.err.partition("\n")[0] or result.last_line())
@@ -158,16 +169,19 @@ class Blocker:
         self._renew_at = time.monotonic() + LEASE / 5
 
     def _flush(self, cache: tuple[str, int]) -> None:
-        """Empty a peer's memcached before unblocking it.
+        """Try to empty a peer's memcached. After a failure, the cache stays due for :meth:`retry_flushes`.
 
         That cache has missed this node's invalidations, so it could confirm a revoked token.
         """
-        with (
-            suppress(HealthCheckError),
-            ProbeConnection(self._host, cache, Deadline(time, FLUSH_TIMEOUT)) as connection,
-        ):
-            connection.send(b"flush_all\r\n")
-            connection.receive(256)
+        try:
+            with ProbeConnection(self._host, cache, Deadline(time, FLUSH_TIMEOUT)) as connection:
+                connection.send(b"flush_all\r\n")
+                is_empty = connection.receive(256).startswith(b"OK")
+        except HealthCheckError as error:
+            # A memcached that is not running starts empty.
+            is_empty = isinstance(error, NotConnectedError) and error.code == errno.ECONNREFUSED
+        if is_empty:
+            self._unflushed.discard(cache)
 
     def _disconnect(self, engine: Engine, node: str, address: str, remaining: Collection[str]) -> None:
         self._close(Sessions(address, engine.replication_ports, engine.replication_ports))

@@ -103,8 +103,8 @@ def test_withdrawn_nodes_services_are_refused(network: Network) -> None:
 
 def test_cache_is_still_probed_and_is_emptied_before_its_return(network: Network) -> None:
     network.block(Blocks(caches=network.sick))
-    with network.connect_to("n1", "n3"), network.servers["n3"].accept()[0]:
-        network.block(Blocks())
+    with network.connect_to("n1", "n3"), network.servers["n3"].accept()[0], network.on("n1"):
+        network.blocker.update(Blocks())
     with network.servers["n3"].accept()[0] as flush:
         assert flush.recv(99) == b"flush_all\r\n"
 
