@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from functools import partial
 
 from quorate.admin.workstation.deploy.changes import (
@@ -19,7 +19,7 @@ from quorate.admin.workstation.deploy.cluster import stack
 from quorate.admin.workstation.deploy.cluster.pacemaker import LiveState
 from quorate.admin.workstation.deploy.compare import outages, queues
 from quorate.admin.workstation.deploy.context import Context
-from quorate.admin.workstation.deploy.differences import names_of
+from quorate.admin.workstation.deploy.differences import ClusterDiff, names_of
 from quorate.admin.workstation.deploy.executor import execute
 from quorate.admin.workstation.deploy.nodes import markers
 from quorate.admin.workstation.deploy.services.keystone import catalog_details, moved_endpoints
@@ -69,7 +69,7 @@ def _stop_services(context: Context, live: LiveState) -> Step:
         # Skip the change of the accounts after an interrupted outage, which may have stopped the database already.
         if diff.ends_tls and not diff.has_begun_outage:
             session.accounts.allow_plain_logins()
-        session.pacemaker.hold(diff.outages)
+        _hold(context, live, diff.outages)
 
     def stop_again() -> None:
         try:
@@ -79,7 +79,7 @@ def _stop_services(context: Context, live: LiveState) -> Step:
                 return
             present = diff.outages.keys() & objects.primitives(session.pacemaker.cib())
             if present:
-                session.pacemaker.hold(present)
+                _hold(context, live, present)
         except (Failed, KeyboardInterrupt):
             # The rollback cannot continue, but the old files must still be restored on every node.
             _restore_files(context)
@@ -101,6 +101,18 @@ def _stop_services(context: Context, live: LiveState) -> Step:
         interruption=outage_interruption(causes),
         outage_seconds=_outage_seconds(context, live),
     )
+
+
+def _hold(context: Context, live: LiveState, resources: Collection[str]) -> None:
+    """Stop *resources* on all nodes until this run or the next one releases them.
+
+    The constraint does not expire if the endpoints may move, because the services would then start with files that do
+    not match Keystone's catalog.
+    """
+    if _may_move_endpoints(context, live):
+        context.session.pacemaker.ban(objects.HOLD, resources)
+    else:
+        context.session.pacemaker.hold(resources)
 
 
 def _outage_seconds(context: Context, live: LiveState) -> float:
@@ -177,19 +189,31 @@ def _have_old_addresses(session: Session) -> bool:
     return listed <= present
 
 
+def _has_new_urls(diff: ClusterDiff) -> bool:
+    return bool(moved_endpoints(diff.catalog, "internal")) or outages.ENDPOINTS in diff.outages.values()
+
+
+def _may_move_endpoints(context: Context, live: LiveState) -> bool:
+    """Return whether Keystone's catalog may differ from the new files.
+
+    After an interruption, or if the plan could not read the catalog, the catalog may match the old or the new topology.
+    """
+    diff = context.diff
+    keystone = objects.primitive_of(live.cib, "keystone")
+    is_uncertain = keystone in diff.outages and (diff.has_begun_outage or not diff.knows_catalog)
+    return context.cib.has_service("keystone") and (_has_new_urls(diff) or is_uncertain)
+
+
 def _move_endpoints(context: Context, live: LiveState) -> Iterator[Step]:
     """Start all services except Keystone's clients, and update Keystone's catalog before those clients start.
 
-    A client keeps the URL that it first finds in the catalog. After an interruption, or if the plan could not read the
-    catalog, the catalog may match the old or the new topology.
+    A client keeps the URL that it first finds in the catalog.
     """
     session = context.session
     pacemaker = session.pacemaker
     diff = context.diff
     keystone = objects.primitive_of(live.cib, "keystone")
-    is_uncertain = keystone in diff.outages and (diff.has_begun_outage or not diff.knows_catalog)
-    has_new_urls = bool(moved_endpoints(diff.catalog, "internal")) or outages.ENDPOINTS in diff.outages.values()
-    if not context.cib.has_service("keystone") or not (has_new_urls or is_uncertain):
+    if not _may_move_endpoints(context, live):
         return
 
     def start_keystone() -> None:
@@ -197,7 +221,7 @@ def _move_endpoints(context: Context, live: LiveState) -> Iterator[Step]:
         clients = {objects.primitive_of(cib, name) for name in front_end.catalog_clients(session.site)}
         held = clients.intersection(diff.outages)
         if held:
-            pacemaker.hold(held)
+            _hold(context, live, held)
         else:
             pacemaker.release()
         pacemaker.wait_started({keystone, *(context.cib.services_among(diff.outages) - held)})
@@ -210,7 +234,8 @@ def _move_endpoints(context: Context, live: LiveState) -> Iterator[Step]:
     yield Step("Start Keystone before its clients", start_keystone, undo=start_keystone)
     yield from allow_plain_logins(context)
     details = catalog_details(diff.catalog)
-    yield Step("Move the endpoints in Keystone", register, details=details, undo=None if has_new_urls else register)
+    undo = None if _has_new_urls(diff) else register
+    yield Step("Move the endpoints in Keystone", register, details=details, undo=undo)
 
 
 def allow_plain_logins(context: Context) -> Iterator[Step]:

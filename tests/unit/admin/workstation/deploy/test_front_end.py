@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 import pytest
 from lxml import etree
 
+from quorate.admin.workstation.deploy.cib.objects import HOLD
 from quorate.admin.workstation.deploy.services.keystone import MOVE
 from quorate.admin.workstation.nodeconfig.certificates import Identity
 from quorate.lib.system.host import Result
@@ -283,6 +284,24 @@ def test_a_change_to_https_is_an_outage_that_either_topology_ends(old: Snapshot,
         resumed.run(DEPLOY, topology)
         require_finished(resumed, Kind(topology=topology))
         require_cloud(resumed.machines)
+
+
+def test_services_stay_stopped_after_a_run_is_killed_while_endpoints_change(old: Snapshot, tmp_path: Path) -> None:
+    https = Kind("deploy --allow-outage", behind(f"{at(10)}, certificate: /etc/ssl/api.pem"))
+    held = [step for step in interruptions(cloud(tmp_path, old), https) if HOLD in step.state.cib]
+    assert held
+    assert not any("date_expression" in step.state.cib for step in held)
+    # The run that resumes the change can be killed too.
+    resumed = interruptions(cloud(tmp_path, held[len(held) // 2]), https)
+    assert not any("date_expression" in step.state.cib for step in resumed)
+    assert HOLD not in resumed[-1].state.cib
+
+
+def test_the_hold_of_an_outage_that_keeps_the_endpoints_expires(old: Snapshot, tmp_path: Path) -> None:
+    kind = Kind("deploy --allow-outage", OLD.replace("galera: {}", "galera: {parameters: {port: 3310}}"))
+    held = [step for step in interruptions(cloud(tmp_path, old), kind) if HOLD in step.state.cib]
+    assert held
+    assert all("date_expression" in step.state.cib for step in held)
 
 
 def test_the_old_urls_end_only_with_consent(old: Snapshot, published: Snapshot, tmp_path: Path) -> None:
