@@ -16,7 +16,7 @@ ADDED = "added"
 REMOVED = "removed"
 CHANGED = "changed"
 
-_NODE_ATTRIBUTE = f"{Section.NODE} {SettingKind.ATTRIBUTE}"
+NODE_ATTRIBUTE = f"{Section.NODE} {SettingKind.ATTRIBUTE}"
 _OBJECT_KINDS = (Section.RESOURCE, Section.NODE, Section.ALERT)
 """Objects whose addition or removal is reported as one change, together with their settings."""
 
@@ -108,7 +108,7 @@ def _leftover_note(change: Change, live_side: Side) -> str:
         return "probably set by `crm resource stop` (or demote)"
     if change.kind == SettingKind.META and (change.name, current) in (("is-managed", "false"), ("maintenance", "true")):
         return "probably set by `crm resource unmanage` (or maintenance)"
-    if change.kind == _NODE_ATTRIBUTE and change.name in ("standby", "maintenance") and current in ("on", "true"):
+    if change.kind == NODE_ATTRIBUTE and change.name in ("standby", "maintenance") and current in ("on", "true"):
         return f"probably set by `crm node {change.name}`"
     if change.kind == Section.PROPERTY and (change.name, current) == ("maintenance-mode", "true"):
         return "probably set by `crm maintenance on`"

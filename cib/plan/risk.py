@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from quorate.cib.canonical.key import Section, SettingKey, SettingKind
 from quorate.cib.canonical.normalize import CanonicalConfig
-from quorate.cib.plan.diff import REMOVED, Change
+from quorate.cib.plan.diff import NODE_ATTRIBUTE, REMOVED, Change
 from quorate.cib.plan.predict import PredictedAction, Prediction
 from quorate.cib.query.resources import STATEFUL_AGENTS
 
@@ -42,6 +42,7 @@ def risks(
         *_blocked(prediction),
         *_removed_resources(changes, old),
         *_disabled_safeguards(old, new),
+        *_returning_nodes(changes),
         *(
             _restart_despite_reloadable(changes, prediction, probed)
             if records_recur
@@ -148,6 +149,18 @@ def _disabled_safeguards(old: CanonicalConfig, new: CanonicalConfig) -> Iterator
     loses_last_device = _has_fence_device(old) and not _has_fence_device(new)
     if loses_last_device and new.settings.get(SettingKey(Section.PROPERTY, "stonith-enabled")) != "false":
         yield Risk("no-device", "fencing is enabled but no device remains: a node failure will block recovery")
+
+
+def _returning_nodes(changes: Iterable[Change]) -> Iterator[Risk]:
+    enabled = ("on", "true")
+    for change in changes:
+        is_mode = change.kind == NODE_ATTRIBUTE and change.name in ("standby", "maintenance")
+        if is_mode and change.old in enabled and change.new not in enabled:
+            yield Risk(
+                "node-returns",
+                f"node {change.subject} leaves {change.name}: Pacemaker may start resources there, "
+                "even if the node is still under repair",
+            )
 
 
 def _reload_requires_apply(prediction: Prediction, probed: Collection[str]) -> Iterator[Risk]:

@@ -118,6 +118,19 @@ def test_a_plan_against_a_saved_cib(files: dict[str, str]) -> None:
     assert "configuration" not in data
 
 
+@pytest.mark.parametrize("mode", ["standby", "maintenance"])
+def test_ending_the_standby_or_maintenance_of_a_node_is_a_risk(mode: str, files: dict[str, str]) -> None:
+    attribute = f'<instance_attributes id="set"><nvpair id="mode" name="{mode}" value="on"/></instance_attributes>'
+    Path(files["old"]).write_text(settled(changed(('uname="n3"/>', f'uname="n3">{attribute}</node>'))))
+
+    def risks(*options: str) -> dict[str, str]:
+        data = json.loads(run("plan", files["new"], "--against", files["old"], "--json", *options).stdout)
+        return {risk["code"]: risk["message"] for risk in data["risks"]}
+
+    assert f"node n3 leaves {mode}" in risks("--prune")["node-returns"]
+    assert "node-returns" not in risks()
+
+
 def test_failed_verification_exits_with_1(files: dict[str, str], live: FakeCluster) -> None:
     run("plan", files["new"], "--save", files["plan"])
     live.never_settles = True
