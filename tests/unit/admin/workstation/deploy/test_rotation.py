@@ -26,7 +26,7 @@ from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.agents.openstack.fernet import compatible_nodes
 from quorate.lib.errors import Problem
 from tests.support.deploy.sites import build, nodes, topology
-from tests.support.deploy.workstation import Workstation
+from tests.support.deploy.workstation import SERVICES, Workstation, described
 
 HOUR = 3600
 DAY = 86400
@@ -254,3 +254,15 @@ def test_old_accounts_remain_until_their_last_client_has_gone(
     clients.clear()
     workstation.run("deploy --yes")
     assert len(removals) == 1
+
+
+def test_a_deleted_metadata_secret_is_replaced_on_all_nodes(workstation: Workstation, tmp_path: Path) -> None:
+    with_metadata = described(services=SERVICES.replace("keystone: {}", "keystone: {}, nova-metadata: {}"))
+    workstation.run("deploy --yes", with_metadata)
+    (secret,) = tmp_path.rglob("secrets/metadata-proxy-secret")
+    old = secret.read_bytes().strip()
+    secret.unlink()
+    workstation.run("deploy --yes", with_metadata)
+    for node in NODES:
+        assert old not in workstation.machines[node].read(NOVA)
+        assert secret.read_bytes().strip() in workstation.machines[node].read(NOVA)
