@@ -208,20 +208,24 @@ def _degraded(root: Element) -> frozenset[tuple[str, str]]:
 
 def _instances(root: Element, degraded: Collection[tuple[str, str]]) -> Iterable[Instance]:
     clones = {member: clone.get("id") or "" for clone in root.iter("clone") for member in clone.iter("resource")}
+    failed_on = {(failure.resource, failure.node) for failure in map(_failure, root.iterfind("failures/failure"))}
     for element in root.iterfind("resources//resource"):
         # Skip an inactive orphan. Pacemaker's scheduler creates one for the operation history of a node beyond
         # clone-max.
         if _true(element, "orphaned") and not _true(element, "active"):
             continue
         resource = (element.get("id") or "").split(":")[0]
-        for node in [node.get("name") or "" for node in element.iterfind("node")] or [""]:
+        nodes = [node.get("name") or "" for node in element.iterfind("node")] or [""]
+        # An address can run on a new node before its failed node has been fenced, and crm_mon has one flag for both.
+        suspects = [node for node in nodes if (resource, node) in failed_on] or nodes
+        for node in nodes:
             pending = element.get("pending") or ""
             yield Instance(
                 resource=resource,
                 clone=clones.get(element, ""),
                 node=node,
                 role=element.get("role") or "",
-                failed=_true(element, "failed"),
+                failed=_true(element, "failed") and node in suspects,
                 blocked=_true(element, "blocked"),
                 pending="" if pending == "Monitoring" and (resource, node) in degraded else pending,
                 agent=(element.get("resource_agent") or "").replace("::", ":"),

@@ -95,6 +95,7 @@ def find_causes(rows: Sequence[Row], unavailable: Collection[str]) -> list[Cause
     if shared:
         families[Code.SHARED_FAILURE] = [shared]
 
+    has_faulty_node = any(_rank(row.code) < _rank(Code.STANDBY) for row in roots)
     ranked = []
     followers = [row for row in rows if row.affected_by]
     for name, family in families.items():
@@ -103,7 +104,9 @@ def find_causes(rows: Sequence[Row], unavailable: Collection[str]) -> list[Cause
         affected = [row for row in followers if row.affected_by in labels]
         followers = [row for row in followers if row.affected_by not in labels]
         cause = _shared_cause(own, affected) if name is Code.SHARED_FAILURE else _cause(family, affected)
-        is_urgent = any(_is_part_of_outage(row, rows, unavailable) for row in (*own, *affected))
+        # A healthy node may be starting a resource only because another node has failed.
+        is_taking_over = has_faulty_node and cause.code is Code.IN_TRANSITION
+        is_urgent = not is_taking_over and any(_is_part_of_outage(row, rows, unavailable) for row in (*own, *affected))
         ranked.append(((not is_urgent, _rank(cause.code), own[0].verdict.rank), cause))
     return [cause for _, cause in sorted(ranked, key=lambda pair: pair[0])]
 

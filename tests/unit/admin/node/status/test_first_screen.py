@@ -106,6 +106,21 @@ def test_a_hung_node_is_the_only_cause(majority: Majority, view: str, code: Code
     assert report.redundancy.survives is False
 
 
+@pytest.mark.parametrize(
+    "address",
+    [
+        'role="Started" failed="true"><node name="n1"/><node name="n3"/>',
+        'role="Starting"><node name="n1"/>',
+    ],
+)
+def test_the_node_that_takes_over_an_address_is_not_blamed(address: str) -> None:
+    view = pacemaker(n3='online="true" unclean="true"').replace('role="Started"><node name="n1"/>', address, 1)
+    view = view.replace("</r>", '<failures><failure op_key="vip_stop_0" node="n3"/></failures></r>')
+    report = judge(seen("n2", heard=NODES[:2], crm_mon=view))
+    assert causes(report)[0] == (Code.NODE_UNCLEAN, ["n3"])
+    assert ("vip" in report.unavailable) == ("Starting" in address)
+
+
 def test_the_node_that_is_not_heard_is_named_and_not_its_listener() -> None:
     assert causes(judge(seen("n1", heard=NODES[:2]))) == [(Code.SENTINEL_SILENT, ["n3"])]
     assert judge(seen("n3", heard=("n3",))).causes[0].nodes == ["n3"]
