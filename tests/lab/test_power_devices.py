@@ -81,6 +81,14 @@ def test_a_frozen_node_is_rebooted_by_its_bmc(ipmi_lab: Lab) -> None:
     ipmi_lab.wait_healthy(360)
 
 
+def test_a_node_that_boots_before_corosync_has_missed_it_returns(ipmi_lab: Lab) -> None:
+    """After a failed stop, Pacemaker fences a node that is still a member."""
+    before = ipmi_lab.power.state("n3").boot
+    ipmi_lab.exec("n1", ["stonith_admin", "--reboot", "n3"], timeout=120)
+    assert ipmi_lab.power.state("n3").boot != before
+    ipmi_lab.wait_healthy(360)
+
+
 def test_the_pdu_reboots_a_node_whose_bmc_is_silent(ipmi_lab: Lab) -> None:
     with silent_bmc(ipmi_lab, "n3"):
         reboot(ipmi_lab, "n3")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping
 
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
@@ -13,18 +14,22 @@ from quorate.lib.errors import Problem
 
 CONFIGURATION = "/etc/corosync/corosync.conf"
 AUTHKEY = "/etc/corosync/authkey"
+UNIT_DROP_IN = "/etc/systemd/system/corosync.service.d/60-quorate.conf"
 KEY_SECRET = "corosync-authkey"
 QUICK_TOKEN = {"token": 1000}
 """Corosync's token in ms, if clients must wait until Corosync has dropped a dead node. Corosync's default is 3000."""
 PATIENT_TOKEN = {"token": 5000, "token_retransmits_before_loss_const": 20}
 """Corosync's token settings if the sentinels cut off a dead node. The ring survives a pause of 5 s and lost packets."""
 DEFAULT_TOKEN_COEFFICIENT_MS = 650
+DEFAULT_CONSENSUS_PER_TOKEN = 1.2
 PING_INTERVAL_MS = 200
 """The shortest interval that knet's timers allow."""
+_BOOT_DELAY_MARGIN = 3
+"""Seconds for the peers to form the new membership, and to deliver the result of the fencing."""
 
 
 def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
-    """Yield corosync.conf and the keys for *host*. Raises Problem if a link mixes IPv4 and IPv6."""
+    """Yield Corosync's files and the keys for *host*. Raises Problem if a link mixes IPv4 and IPv6."""
     topology = site.topology
     if topology.remotes:
         path = "/etc/pacemaker/authkey"
@@ -50,6 +55,19 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     content = render_template("corosync.conf", topology=topology, totem=totem, link=link, ids=ids)
     yield ConfigFile(CONFIGURATION, content, checker="corosync")
     yield ConfigFile(AUTHKEY, secrets.binary_key(KEY_SECRET), mode=0o400, key_store=AUTHKEY)
+    delay = _seconds_to_drop_node(totem, len(ids)) + _BOOT_DELAY_MARGIN
+    yield ConfigFile(UNIT_DROP_IN, render_template("corosync.service", seconds=delay))
+
+
+def _seconds_to_drop_node(totem: Mapping[str, object], nodes: int) -> int:
+    """Return how long the peers of a dead node need to form a membership without it, rounded up."""
+
+    def milliseconds(name: str, default: float) -> float:
+        return int(value) if (value := str(totem.get(name, ""))).isdecimal() else default
+
+    coefficient = milliseconds("token_coefficient", DEFAULT_TOKEN_COEFFICIENT_MS)
+    token = milliseconds("token", PATIENT_TOKEN["token"]) + max(0, nodes - 2) * coefficient
+    return math.ceil((token + milliseconds("consensus", DEFAULT_CONSENSUS_PER_TOKEN * token)) / 1000)
 
 
 def _only_link(totem: Mapping[str, object]) -> dict[str, int]:
