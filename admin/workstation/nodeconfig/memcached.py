@@ -11,6 +11,8 @@ from quorate.admin.workstation.nodeconfig.templating import render_template
 from quorate.lib.errors import Problem
 
 CONFIGURATION = "/etc/memcached.conf"
+LIFETIME = "30"
+"""Seconds for which Keystone and keystonemiddleware use a cached token or user."""
 _DEFAULT_PORT = "11211"
 _KEYSTONE_MODULE = "quorate_keystone_cache"
 _ENCRYPTING_PROXY = f"{_KEYSTONE_MODULE}.Encrypted"
@@ -46,7 +48,7 @@ def keystone_options(site: Site, secrets: Secrets) -> dict[str, str]:
         "memcache_dead_retry": _DEAD_RETRY,
         # Keep cache entries for only a short time: while the Keystone instances disagree about which memcached servers
         # are up, an instance can miss an invalidation.
-        "expiration_time": "30",
+        "expiration_time": LIFETIME,
         # Encrypt the cache entries, because oslo.cache supports SASL and TLS only with clients that stall or fail while
         # a server is down.
         "proxies": _ENCRYPTING_PROXY,

@@ -309,7 +309,9 @@ def _first_database_url(site: Site, host: Host, service: Deployed, secrets: Secr
 def _keystone_sections(site: Site, secrets: Secrets) -> Sections:
     sections = {section: {"key_repository": f"/etc/keystone/{name}"} for section, name in KEY_REPOSITORIES.items()}
     cache = memcached.keystone_options(site, secrets) if site.cache_hosts else {}
-    return {"token": {"provider": "fernet"}, **sections, "cache": cache}
+    # [identity] cache_time, 600 s by default, takes precedence over [cache] expiration_time.
+    identity = {"cache_time": memcached.LIFETIME}
+    return {"token": {"provider": "fernet"}, **sections, "cache": cache, "identity": identity}
 
 
 def _service_sections(site: Site, host: Host, service: Deployed, secrets: Secrets) -> Sections:
@@ -542,6 +544,8 @@ def _authtoken(site: Site, host: Host, project: str, secrets: Secrets) -> dict[s
         # Require a service role. Otherwise any user's token counts as a service token, with which an expired token is
         # accepted.
         "service_token_roles_required": "true",
+        # An API accepts a revoked token for this long, 300 s by default. Without memcached, each process has a cache.
+        "token_cache_time": memcached.LIFETIME,
         **(memcached.authtoken_options(site, secrets) if site.cache_hosts else {}),
     }
 

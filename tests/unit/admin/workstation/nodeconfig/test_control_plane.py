@@ -55,6 +55,19 @@ def test_all_nodes_use_one_cache() -> None:
         assert "= 192.0.2.1:11211,192.0.2.2:11211\n" in FILES["a"][path]
 
 
+@pytest.mark.parametrize("resources", ["", 'resources: {memcached: {agent: "ocf:quorate:memcached", clone: {}}}'])
+def test_an_api_remembers_a_token_for_only_30_seconds(resources: str) -> None:
+    """Without memcached, keystonemiddleware has a cache in its own process."""
+    topology = parse_topology(f"{NODES}services: {{keystone: {{}}, nova-api: {{}}}}\n{resources}")
+    (nova,) = (file for file in render(topology, Secrets({})).files["a"] if file.path == NOVA_CONF)
+    assert sections_of(nova.content.decode())["keystone_authtoken"]["token_cache_time"] == "30"
+
+
+def test_keystone_remembers_a_user_no_longer_than_its_other_entries() -> None:
+    keystone = sections_of(FILES["a"]["/etc/keystone/keystone.conf.d/60-quorate.conf"])
+    assert keystone["identity"]["cache_time"] == keystone["cache"]["expiration_time"] == "30"
+
+
 def test_hypervisors_use_the_certificate_name_and_get_no_database_password() -> None:
     assert "auth_url = https://cloud.example.org:5001/v3" in FILES[HYPERVISORS][NOVA_CONF]
     assert not any("mysql" in text for text in FILES[HYPERVISORS].values())
