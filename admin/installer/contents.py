@@ -27,9 +27,13 @@ quorate_ndb_replicated = quorate_ndb:ReplicatedNdbPlugin
 _AUTH_ENTRY_POINTS = b"""[keystoneauth1.plugin]
 quorate_password = quorate_auth:PasswordLoader
 """
+_TLS_ENTRY_POINTS = b"""[sqlalchemy.plugins]
+quorate_tls = quorate_tls:TlsPlugin
+"""
 PLUGINS = {
     "quorate_ndb": ("admin/workstation/ndb_schema/plugin.py", _NDB_ENTRY_POINTS),
     "quorate_auth": ("admin/installer/auth_plugin.py", _AUTH_ENTRY_POINTS),
+    "quorate_tls": ("admin/installer/tls_plugin.py", _TLS_ENTRY_POINTS),
 }
 """The source and the entry points of each module that the OpenStack services load, by its installed name."""
 

@@ -198,6 +198,12 @@ class _Session(_PyMySqlConnection):  # type: ignore[misc]
         The login has already chosen the character set, and the sentinels would measure one more round trip.
         """
 
+    def _request_authentication(self) -> None:
+        """Refuse a server that does not offer the requested TLS. PyMySQL 1.0 and 1.1 would log in without TLS."""
+        if self.ssl and not self.server_capabilities & CLIENT.SSL:
+            raise HealthCheckError("the server does not offer TLS")
+        super()._request_authentication()
+
 
 class _UnixSocketSession(_Session):
     """A PyMySQL connection over a UNIX socket, which accepts the same accounts as the depth-0 monitor's probe."""

@@ -57,6 +57,8 @@ _RETRIES = {"connect_retries": "4", "status_code_retries": "4", "timeout": "30"}
 _RECYCLE_TIME = "30"
 _AUTH_PLUGIN = "quorate_password"
 """See :mod:`quorate.admin.installer.auth_plugin`."""
+_TLS_PLUGIN = "quorate_tls"
+"""See :mod:`quorate.admin.installer.tls_plugin`."""
 _SERVICE_USER = {"send_service_user_token": "true", "timeout": "30"}
 """The options for sending a service token.
 
@@ -118,7 +120,9 @@ def _fragment_checks(site: Site, project: str, sections: Sections, *, config: st
             "shared-secret.sh", config=config, path=path, user=user, section=section, option=option, secret=secret
         )
     if sections.get("keystone_authtoken", {}).get("auth_type") == _AUTH_PLUGIN:
-        check += render_template("auth-plugin.sh", path=path)
+        check += render_template("plugin.sh", path=path, plugin=_AUTH_PLUGIN, distribution="quorate-auth")
+    if any(f"plugin={_TLS_PLUGIN}" in options.get("connection", "") for options in sections.values()):
+        check += render_template("plugin.sh", path=path, plugin=_TLS_PLUGIN, distribution="quorate-tls")
     return check.decode()
 
 
@@ -473,7 +477,7 @@ def _database_sections(site: Site, host: Host, service: Deployed, secrets: Secre
                 "the service does not commit as config.ndb-commits says"
             )
     if site.tls_everywhere:
-        options += f"&ssl_ca={_tls_directory(service.project)}/ca.pem"
+        options += f"&plugin={_TLS_PLUGIN}&ssl_ca={_tls_directory(service.project)}/ca.pem"
     return {
         section: {
             "connection": f"mysql+pymysql://{login}@{server}/{name}?charset=utf8&connect_timeout=5{options}",

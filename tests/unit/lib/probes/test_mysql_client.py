@@ -23,6 +23,7 @@ GREETING = packet(
     0,
     b"\x0a10.11\0\1\0\0\0saltsalt\0\xff\xff\x21\2\0\xff\xff\x15" + bytes(10) + b"saltsaltsalt\0mysql_native_password\0",
 )
+GREETING_WITHOUT_TLS = GREETING.replace(b"\xff\xff\x21", b"\xff\xf7\x21")
 LOGIN = GREETING + packet(2, OK)
 ROWS = result_set([("1", "ON")])
 DENIED = b"\xff\x15\x04#28000Access denied"
@@ -93,6 +94,12 @@ def test_deadline_covers_the_tls_handshake() -> None:
     assert server.failure(tls=client_context()).timed_out
     assert server.host.clock.now == server.deadline.end
     assert b"root" not in server.sent
+
+
+def test_no_login_is_sent_to_a_server_that_offers_no_tls() -> None:
+    server = Server(GREETING_WITHOUT_TLS + packet(2, OK) + ROWS)
+    assert server.failure(tls=client_context()).detail == "the server does not offer TLS"
+    assert not server.sent
 
 
 @both_clients

@@ -88,7 +88,9 @@ IN_USE = "[database]\nconnection = mysql+pymysql://db/heat"
 def install_heat(root: Path, key: str, *options: str, service: str = "heat-engine") -> tuple[int, bytes]:
     """Install Heat's fragment, and return the exit status and the error message."""
     services = f"{{galera: {{}}, {service}: {{parameters: {{user: root}}}}}}"
-    topology = parse_topology(f"nodes: [{{name: a, address: 192.0.2.1}}]\nfencing: none\nservices: {services}\n")
+    topology = parse_topology(
+        f"nodes: [{{name: a, address: 192.0.2.1}}]\nfencing: none\ntls: sst\nservices: {services}"
+    )
     files = render(topology, Secrets({"heat-encryption-key": key.encode(), "heat-db-password": b"x"})).files["a"]
     done = run_script(root, [file for file in files if file.path.startswith("/etc/heat/")], *options)
     return done.returncode, done.stderr
@@ -140,7 +142,9 @@ def test_shared_secret_replaces_only_a_key_that_is_unused(tmp_path: Path, text: 
     # Every Debian system has the account games.
     facts = "agent: openstack-daemon, project: games, packages: [], migrations: [sync], shared_secrets: [crypto.kek]"
     services = f"{{galera: {{}}, dealer: {{{facts}}}}}"
-    topology = parse_topology(f"nodes: [{{name: a, address: 192.0.2.1}}]\nfencing: none\nservices: {services}\n")
+    topology = parse_topology(
+        f"nodes: [{{name: a, address: 192.0.2.1}}]\nfencing: none\ntls: sst\nservices: {services}"
+    )
     files = render(topology, Secrets({"games.crypto.kek": f"{OURS}=".encode()})).files["a"]
     (tmp_path / "etc/games").mkdir(parents=True)
     (tmp_path / "etc/games/games.conf").write_text(text)
@@ -229,4 +233,15 @@ def test_a_fragment_is_refused_without_its_auth_plugin(tmp_path: Path) -> None:
     assert done.returncode == 2
     assert done.stdout == b""
     assert b"needs the plugin quorate_password" in done.stderr
+    assert run_script(tmp_path, own, "--from-deploy", "--dry-run").returncode == 0
+
+
+@pytest.mark.skipif(Path("/usr/lib/python3/dist-packages/quorate_tls.py").exists(), reason="the plugin is installed")
+def test_a_fragment_is_refused_without_its_tls_plugin(tmp_path: Path) -> None:
+    topology = parse_topology(
+        "nodes: [{name: a, address: 192.0.2.1}]\nfencing: none\nservices: {galera: {}, placement: {}}\n"
+    )
+    files = render(topology, Secrets({})).files["a"]
+    own = [replace(file, group="root") for file in files if file.path.endswith("placement.conf.d/60-quorate.conf")]
+    assert b"needs the plugin quorate_tls" in run_script(tmp_path, own).stderr
     assert run_script(tmp_path, own, "--from-deploy", "--dry-run").returncode == 0
