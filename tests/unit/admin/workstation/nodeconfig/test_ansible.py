@@ -65,7 +65,7 @@ def test_play_installs_the_files_once_and_prints_no_secret(tmp_path: Path) -> No
     (tmp_path / "sbin/systemctl").write_text(SYSTEMCTL.format(calls=calls))
     (tmp_path / "sbin/systemctl").chmod(0o755)
     # Its error page stands in for a broker's greeting.
-    (tmp_path / "broker.cfg").write_text("global\n maxconn 9\nfrontend broker\n mode http\n bind :5672\n")
+    (tmp_path / "broker.cfg").write_text("global\n maxconn 9\nfrontend broker\n mode http\n bind :5671\n")
     (tmp_path / "inventory").write_text(
         f"[hypervisors]\ncompute1 ansible_connection=local ansible_python_interpreter={sys.executable}\n"
     )
