@@ -10,6 +10,7 @@ from quorate.admin.workstation.nodeconfig import (
     agreement,
     amqp_proxy,
     compute,
+    consoles,
     corosync,
     database,
     declarations,
@@ -79,7 +80,12 @@ def render(topology: Topology, secrets: Secrets) -> Rendered:
     }
     for name, own in compute.files(site).items():
         files.setdefault(name, []).extend(own)
-    if clients := [*amqp_proxy.hypervisor_files(site), *openstack.hypervisor_files(site, secrets)]:
+    clients = [
+        *amqp_proxy.hypervisor_files(site),
+        *consoles.hypervisor_files(site),
+        *openstack.hypervisor_files(site, secrets),
+    ]
+    if clients:
         files.setdefault(HYPERVISORS, []).extend(clients)
     for name, own in files.items():
         _check_paths(name, [file.path for file in own])

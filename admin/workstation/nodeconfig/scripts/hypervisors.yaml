@@ -50,6 +50,34 @@
           delay: 2
           changed_when: false
 
+    # The consoles listen on the network only once the filter is loaded.
+    - name: Admit only the controllers to the consoles
+      when: (shared ~ '/etc/quorate/console-filter.nft') is file
+      block:
+        # The package does not enable nftables.service.
+        - name: Install nftables
+          ansible.builtin.shell:
+            cmd: apt-get -q update && DEBIAN_FRONTEND=noninteractive NEEDRESTART_MODE=l apt-get -q -y --no-remove install nftables
+            creates: /usr/sbin/nft
+
+        - name: Install the filter's files
+          ansible.builtin.copy:
+            src: "{{ shared }}{{ item }}"
+            dest: "{{ item | dirname }}/"
+            mode: "0644"
+            directory_mode: "0755"
+          loop:
+            - /etc/quorate/console-filter.nft
+            - /etc/systemd/system/quorate-console-filter.service
+            - /etc/systemd/system/nftables.service.d/60-quorate-consoles.conf
+
+        # A restart replaces the rules without a gap, and also restores them after a flush.
+        - name: Load the filter
+          ansible.builtin.shell: >-
+            systemctl daemon-reload && systemctl enable quorate-console-filter.service &&
+            systemctl restart quorate-console-filter.service
+          changed_when: false
+
     # The scripts contain secrets but print none. Unlike a module's arguments, a script's text is never logged.
     - name: Install the files for all hypervisors, and those of this one
       ansible.builtin.script:

@@ -21,7 +21,7 @@ TOPOLOGY = """
 nodes: [{name: a, address: 192.0.2.1}]
 fencing: none
 services: {galera: {}, rabbitmq: {}, keystone: {}, placement: {}, nova-conductor: {}, nova-metadata: {},
-  neutron-rpc-server: {}}
+  neutron-rpc-server: {}, nova-novncproxy: {}}
 compute: {hosts: [compute1], metadata-redirect: {bridges: [br100]}}
 """
 # Whatever the play writes to /etc ends up in ./etc, and its programs in ./sbin.
@@ -54,10 +54,11 @@ def overlay_directories(tmp_path: Path) -> Iterator[None]:
 @pytest.mark.slow
 @pytest.mark.root
 @pytest.mark.usefixtures("overlay_directories")
-@pytest.mark.skipif(not all((ANSIBLE, shutil.which("haproxy"))), reason="needs ansible-core and haproxy")
+@pytest.mark.skipif(
+    not all((ANSIBLE, shutil.which("haproxy"), shutil.which("nft"))), reason="needs ansible-core, haproxy and nftables"
+)
 def test_play_installs_the_files_once_and_prints_no_secret(tmp_path: Path) -> None:
-    site = tmp_path / "site"
-    calls = tmp_path / "calls"
+    site, calls = tmp_path / "site", tmp_path / "calls"
     output = []
     render_to(parse_topology(TOPOLOGY), site)
     (tmp_path / "sbin").mkdir()
@@ -94,7 +95,7 @@ def test_play_installs_the_files_once_and_prints_no_secret(tmp_path: Path) -> No
 
     nova = tmp_path / "etc/nova/nova.conf.d/60-quorate.conf"
     password = site / "secrets/hypervisor-amqp-password"
-    assert play("--check") == (2, 0)
+    assert play("--check") == (3, 0)
     assert not nova.exists()
     assert not calls.exists()
     (tmp_path / "no-broker").touch()
@@ -102,7 +103,8 @@ def test_play_installs_the_files_once_and_prints_no_secret(tmp_path: Path) -> No
     assert not nova.exists()
     assert "try-restart" not in calls.read_text()
     (tmp_path / "no-broker").unlink()
-    assert play() == (2, 0)
+    assert play() == (3, 0)
+    assert calls.read_text().index("restart quorate-console-filter") < calls.read_text().index("try-restart")
     old = password.read_text().strip()
     assert f"{old}@127.0.0.1:573/" in nova.read_text()
     assert nova.stat().st_gid == 64060
