@@ -21,6 +21,7 @@ from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.docker.restore import LabRestorer
 from quorate.lab.faults.composed.aliases import service_fault, sickness
 from quorate.lab.faults.composed.names import parse
+from quorate.lab.power_devices import power_devices
 from quorate.lib.cluster.status_codes import Code
 from tests.support.lab.environment import NAME
 from tests.support.lab.ssh import ssh_workstation
@@ -73,6 +74,9 @@ def test_a_problem_that_a_peer_has_published_is_seen_without_ssh(maintenance: La
 
 
 def test_a_node_that_cannot_be_fenced_gets_a_command_that_unblocks_the_cluster(lab: Lab) -> None:
+    if power_devices(lab.topology, lab.layout):
+        pytest.skip("this breaks only the lab's own fence agent")
+
     def next_step() -> str:
         done = lab.exec("n1", ["quorate-status", "--json", "--local"], timeout=180, check=False)
         rows = json.loads(done.out)["rows"]
