@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from quorate.admin.node.status.capacity_warnings import CapacityWarning
 from quorate.admin.node.status.causes import agent_of, service_of
 from quorate.admin.node.status.findings import Majority
 from quorate.admin.node.status.observation import Observation
@@ -149,7 +150,9 @@ def redundancy(view: ClusterStatus, rows: Sequence[Row]) -> Redundancy:
     online = sum(node.online and not node.unclean for node in voters)
     if view.quorate and 2 * (online - 1) <= len(voters):
         reasons.append(f"{online} of {len(voters)} nodes are online")
-    for resource, instance in {instance.resource: instance for instance in view.instances}.items():
+    # Only the first reasons are shown, so those about the replicated services come before a single instance's.
+    clones_first = sorted(view.instances, key=lambda instance: not instance.clone)
+    for resource, instance in {instance.resource: instance for instance in clones_first}.items():
         own = [row for row in rows if row.resource == resource]
         configured = sum(other.resource == resource for other in view.instances)
         needed = _needed_instances(instance, configured)
@@ -164,6 +167,12 @@ def redundancy(view: ClusterStatus, rows: Sequence[Row]) -> Redundancy:
     if reasons:
         return Redundancy(False, list(dict.fromkeys(reasons)))
     return Redundancy(None, [f"{', '.join(unverified)} could not be verified"]) if unverified else Redundancy(True)
+
+
+def with_full_disks(judged: Redundancy, shortages: Sequence[CapacityWarning]) -> Redundancy:
+    """Return *judged* as not survivable if a disk is full, because that member can fail at its next write."""
+    full = [f"a disk of {', '.join(each.nodes)} is full" for each in shortages if each.code is Code.DISK_FULL]
+    return Redundancy(False, list(dict.fromkeys([*full, *judged.reasons]))) if full else judged
 
 
 def _needed_instances(instance: Instance, configured: int) -> int:

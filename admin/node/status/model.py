@@ -150,7 +150,8 @@ class Report:
         if details or not self.health:
             notes += [f"Not measured on {cause}" for cause in self.unmeasured]
         if self.indirect:
-            notes.append(f"No answer from {', '.join(self.indirect)}: judged by the sentinels and Pacemaker.")
+            nodes = ", ".join(self.indirect)
+            notes.append(f"No answer from {nodes}: judged by the sentinels and Pacemaker, without the disks.")
         if details:
             notes += [f"  {error}" for error in self.indirect.values() if error]
             if ages := [row.age for row in self.rows if row.age is not None]:

@@ -79,13 +79,15 @@ def build_report(observations: Sequence[Observation], login_errors: Mapping[str,
     majority = sick_nodes.agreed(observations)
     report = _judge(sick_nodes.without_sick_claims(observations, majority), majority, login_errors or {})
     change = activities.combine([observation.change for observation in observations])
+    shortages = merge_warnings({observation.node: observation.shortages for observation in observations})
     return replace(
         report,
+        redundancy=clients.with_full_disks(report.redundancy, shortages),
         rows=tuple(activities.explained(row, change) for row in report.rows),
         activities=tuple(activities.describe(change, report.rows)),
         findings=tuple(majority.findings),
         decisions=tuple(majority.decisions),
-        shortages=merge_warnings({observation.node: observation.shortages for observation in observations}),
+        shortages=shortages,
         unmeasured=tuple(f"{source.node}: {cause}" for source in observations for cause in source.unmeasured),
     )
 
@@ -404,7 +406,8 @@ def _node_problem(view: ClusterStatus, node: NodeState) -> _NodeProblem | None:
             "wait for fencing, which blocks recovery; see stonith_admin --history {node} --verbose",
         )
     if not node.online or node.pending:
-        return _NodeProblem(ClusterState.OFFLINE, Code.NODE_OFFLINE, "power it on, and start Pacemaker there")
+        step = "unless it is booting, as after its fencing, power it on, and start Pacemaker there"
+        return _NodeProblem(ClusterState.OFFLINE, Code.NODE_OFFLINE, step)
     if node.standby:
         return _NodeProblem(ClusterState.IN_STANDBY, Code.STANDBY, "crm node online {node}")
     if node.maintenance:
@@ -602,7 +605,7 @@ def _active_row(view: ClusterStatus, instance: Instance, check: Check | None) ->
         step = "Pacemaker does not manage this resource: repair it manually, or end the maintenance"
         return row.failing(Verdict.WARNING, _code_of_check(check) if check else Code.INSTANCE_FAILED, cause, step)
     if is_retrying:
-        step = "Pacemaker is retrying; if the same reason returns, correct it on {node}"
+        step = "Pacemaker is retrying; if the same reason returns, run quorate-doctor on {node}, and correct the cause"
         return row.failing(Verdict.WARNING, Code.INSTANCE_FAILED, cause, step)
     if check is None or not is_active:
         step = "wait for Pacemaker to finish; if this lasts, read the service's log on that node"

@@ -39,6 +39,9 @@ def agreed(observations: Sequence[Observation]) -> Majority:
                 decisions[decision.node, decision.service, decision.step] = replace(
                     decision, evidence=redact(decision.evidence)
                 )
+    # An eviction is itself the obstacle to the next one, but the operator must only wait for its fencing.
+    evicted = {decision.node for decision in decisions.values() if decision.step is Step.EVICT}
+    findings |= {key: replace(finding, obstacle="") for key, finding in findings.items() if finding.node in evicted}
     held_up = {service for reporter in trusted for service in documents[reporter].held_up}
     # Each sentinel also passes on the requests of its peers.
     late = {
@@ -126,6 +129,8 @@ def _cause(finding: Finding) -> str:
 def _advice(finding: Finding) -> str:
     if finding.obstacle:
         return "correct the cause on {node}, or take it out yourself as the runbook says"
+    if finding.step is Step.WITHDRAW and finding.is_about_node:
+        return "correct the cause on {node}, or wait: the sentinels have it fenced if its requests fail for a minute"
     if finding.step is Step.WITHDRAW:
         return "correct the cause on {node}; it then gets its clients back by itself"
     if finding.step is Step.CUT_OFF:

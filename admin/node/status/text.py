@@ -93,7 +93,7 @@ def describe_steps(findings: Iterable[Finding], decisions: Iterable[Decision]) -
         lines += [] if is_repeated else [""]
         lines.append(f"Decision: {', '.join(decision.witnesses)} decided to {_action(decision)} at {when}")
         lines += [] if is_repeated else [f"  Evidence: {decision.evidence}"]
-        lines.append(f"  To undo it: {decision.undo}")
+        lines.append(f"  {'What follows' if decision.step is Step.EVICT else 'To undo it'}: {decision.undo}")
     return lines
 
 

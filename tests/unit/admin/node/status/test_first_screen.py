@@ -13,7 +13,7 @@ import pytest
 from quorate.admin.node.status.activities import LOCK_FILE, MARKERS, Change, read_change
 from quorate.admin.node.status.capacity_warnings import CapacityWarning
 from quorate.admin.node.status.clients import ClientState
-from quorate.admin.node.status.findings import Finding, LateRequest, Majority, Step
+from quorate.admin.node.status.findings import Decision, Finding, LateRequest, Majority, Step
 from quorate.admin.node.status.model import Report, Verdict
 from quorate.admin.node.status.observation import AddressTest, Backend, Check, Observation, Reach, Readiness
 from quorate.admin.node.status.report import build_report
@@ -121,6 +121,15 @@ def test_the_node_that_takes_over_an_address_is_not_blamed(address: str) -> None
     assert ("vip" in report.unavailable) == ("Starting" in address)
 
 
+def test_an_eviction_is_not_shown_as_its_own_obstacle() -> None:
+    finding = replace(HUNG, step=Step.EVICT, obstacle="the sentinels have already evicted a node")
+    decision = Decision("n3", step=Step.EVICT, witnesses=["n1", "n2"], is_open=True)
+    assert "Only reported" in judge(seen("n1", majority=Majority(findings=[finding]))).as_text()
+    text = judge(seen("n1", majority=Majority(findings=[finding], decisions=[decision]))).as_text()
+    assert "Only reported" not in text
+    assert "Next step: wait" in text
+
+
 def test_the_node_that_is_not_heard_is_named_and_not_its_listener() -> None:
     assert causes(judge(seen("n1", heard=NODES[:2]))) == [(Code.SENTINEL_SILENT, ["n3"])]
     assert judge(seen("n3", heard=("n3",))).causes[0].nodes == ["n3"]
@@ -146,6 +155,7 @@ def test_a_full_disk_comes_before_what_it_causes() -> None:
     report = judge(*healthy, sick)
     assert report.headline == "WARNING: APIs, SQL, RPC working. Cause: disk-full on n3"
     assert len(report.causes[0].further) == 2
+    assert judge(seen("n1"), seen("n2"), seen("n3", shortages=full)).redundancy.survives is False
     nearly_full = replace(sick, shortages=[replace(full[0], value=0.9)])
     assert causes(judge(*healthy, nearly_full)) == [(Code.IN_TRANSITION, ["n3"])]
 
