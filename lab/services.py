@@ -31,6 +31,7 @@ class Service:
         argument: Text in the command line that tells its processes from those of another service.
         profile: The first lab profile whose image has the service.
         declared: Its entry in the topology, if it has no agent of its own. Its *commands* are then unknown.
+        is_filtered: Whether the packet filter admits only the cluster's nodes to *port*.
     """
 
     name: str
@@ -43,6 +44,7 @@ class Service:
     argument: str = ""
     profile: str = PROFILES[0]
     declared: model.Service | None = None
+    is_filtered: bool = False
 
     @property
     def agent(self) -> type[Agent]:
@@ -83,7 +85,7 @@ class Service:
             with socket.create_connection((address, client_port(self.port, ca_file)), timeout) as plain:
                 if self.hello is None:
                     return ""
-                # The database servers and NDB's management node answer before TLS begins.
+                # The database servers answer before TLS begins.
                 wrap = ca_file and self.hello in (_HTTP, _AMQP) and not self.agent.lacks_tls
                 with tls_context(ca_file).wrap_socket(plain, server_hostname=address) if wrap else plain as sock:
                     sock.sendall(self.hello)
@@ -172,8 +174,8 @@ _BACK_ENDS = (
     replace(_built_in("rabbitmq"), hello=_AMQP, data="/var/lib/rabbitmq", disk=1536 * _MIB),
     replace(_built_in("galera"), hello=b"", data="/var/lib/mysql", disk=3072 * _MIB),
     # A lab has either Galera or these three NDB services.
-    replace(_built_in("ndb-mgmd"), hello=b"get status\ntypes: NDB\n\n"),
-    _built_in("ndb-data"),
+    replace(_built_in("ndb-mgmd"), is_filtered=True),
+    replace(_built_in("ndb-data"), is_filtered=True),
     replace(_built_in("ndb-sql"), hello=b""),
 )
 """The services that each have a protocol of their own. The lab gives some of these services a disk."""

@@ -128,8 +128,17 @@ class ClusterUnderTest(Cluster):
             f"{other.name} on {node} {problem}"
             for other in services
             for node in self.nodes
-            if (problem := other.connection_problem(self.address(node), ca_file=self.ca_file))
+            if (problem := self._connection_problem(other, node))
         )
+
+    def _connection_problem(self, service: Service, node: str) -> str:
+        if not service.is_filtered:
+            return service.connection_problem(self.address(node), ca_file=self.ca_file)
+        try:
+            listeners = self.exec(node, ["ss", "-Hltn", f"sport = :{service.port}"], timeout=10).out
+        except Failed as failure:
+            return f"cannot be checked ({failure})"
+        return "" if listeners else f"does not listen on port {service.port}"
 
     def endpoints(self, name: str) -> Sequence[Endpoint]:
         """Return where workloads reach the service *name*. For a database, there is one for each node's server."""
