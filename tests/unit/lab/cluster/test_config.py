@@ -120,9 +120,8 @@ def test_compared_topologies_have_the_same_configuration(path: Path) -> None:
     # Only they reach the brokers through HAProxy, which checks the APIs more often without a sentinel.
     direct = {NOVA, "/etc/rabbitmq/conf.d/60-quorate.conf"}
     # Without sentinels, the clients wait for Corosync, so it gets the shorter token.
-    assert different == {"/etc/haproxy/haproxy.cfg", "/etc/corosync/corosync.conf"} | (
-        direct if path == paths.HEARTBEAT_TOPOLOGY else set()
-    )
+    token = {"/etc/corosync/corosync.conf", "/etc/systemd/system/corosync.service.d/60-quorate.conf"}
+    assert different == {"/etc/haproxy/haproxy.cfg", *token} | (direct if path == paths.HEARTBEAT_TOPOLOGY else set())
 
 
 @pytest.mark.parametrize("name", ["keystone", "nova-api"])

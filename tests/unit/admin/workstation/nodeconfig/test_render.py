@@ -8,6 +8,7 @@ import re
 import pytest
 
 from quorate.admin.node.updates import APT_FILE, NEEDRESTART_FILE
+from quorate.admin.workstation.nodeconfig import corosync
 from quorate.admin.workstation.nodeconfig.database import ACCOUNTS, DURABLE_COMMIT, GALERA_OPTIONS
 from quorate.admin.workstation.nodeconfig.mysql_check import CHECKS
 from quorate.cib.topology.tls import CA_FILE
@@ -19,6 +20,7 @@ def test_nodes_get_only_the_files_and_peers_of_their_services() -> None:
     database = files("b")
     api = files("c")
     shared = {"/etc/corosync/corosync.conf", "/etc/corosync/authkey", HAPROXY, APT_FILE, NEEDRESTART_FILE, CA_FILE}
+    shared.add(corosync.UNIT_DROP_IN)
     assert database.keys() & api.keys() == shared
     assert "gcomm://192.0.2.1:4567,192.0.2.2:4567\n" in database[GALERA_OPTIONS]
     assert "'haproxy'@'192.0.2.3'" in database[ACCOUNTS]
@@ -217,3 +219,11 @@ def test_readiness_account_is_local_and_may_only_use_its_own_table(services: str
         "SELECT, INSERT, UPDATE ON quorate_readiness.writes"
     ]
     assert ("NOT NULL) ENGINE=InnoDB;" in accounts) == (services == SPLIT)
+
+
+@pytest.mark.parametrize(
+    ("options", "seconds"),
+    [("{token: 5000}", 16), ("{token: 30000, token_coefficient: 0}", 69), ("{token: 1000, consensus: 9000}", 14)],
+)
+def test_corosync_starts_only_after_the_peers_have_dropped_a_rebooted_node(options: str, seconds: int) -> None:
+    assert f" -lt {seconds} ]" in files("a", config=f"{{corosync: {options}}}")[corosync.UNIT_DROP_IN]
