@@ -65,9 +65,6 @@ def test_a_change_is_previewed_made_and_taken_back(lab: Lab, tmp_path: Path) -> 
 
 
 def test_a_standby_fails_no_request(lab: Lab, tmp_path: Path) -> None:
-    if lab.topology.frontend.addresses:
-        pytest.skip("the connections through a floating address do not survive its move")
-
     def take_out_and_bring_back() -> None:
         try:
             quorate(lab, "standby", lab.nodes[0], "--yes")
