@@ -503,6 +503,10 @@ class Machines:
             machine.drained = machine.drained | set(arguments[1:]) if arguments[1:] else set()
         return "# pxname,svname,status,scur\n" + "".join(f"keystone,{member},UP,0\n" for member in self.members)
 
+    def _address_move(self, node: str, arguments: list[str], stdin: str) -> str:
+        """The machines have no connections. test_address_move.py runs the script on real interfaces."""
+        return "02:00:00:00:00:01" if arguments[0] == "keep" else ""
+
     def _mariadb(self, node: str, arguments: list[str], stdin: str) -> str | Result:
         if self.problem(node, "galera") and self.problem(node, "ndb-sql"):
             return Result(1, "", "Can't connect")

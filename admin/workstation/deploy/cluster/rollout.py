@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import csv
 from collections.abc import Callable, Collection, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 
 from quorate.admin.node.rabbitmq import forget
 from quorate.admin.node.rabbitmq.ctl import TIMEOUT, Ctl
 from quorate.admin.node.status.model import Row
 from quorate.admin.workstation.deploy import projects, shell
 from quorate.admin.workstation.deploy.cib import objects
+from quorate.admin.workstation.deploy.cluster import address_move
 from quorate.admin.workstation.deploy.cluster.pacemaker import Pacemaker
 from quorate.admin.workstation.deploy.nodes import machines, upgrades
 from quorate.admin.workstation.nodeconfig.site import Site
@@ -116,7 +117,7 @@ class Rollout:
         # APIs of the node until it is back.
         proxy = objects.primitive_of(live, "haproxy") if "haproxy" in services else ""
         apis = [name for name, service in self._site.services.items() if proxy and service.is_http]
-        with self._drained(node, {*services, *apis}):
+        with self._without_clients(node, {*services, *apis}):
             try:
                 self._pacemaker.hold(resources, node)
                 while_stopped()
@@ -138,7 +139,7 @@ class Rollout:
         resources = self._resources_on(node)
         self._require_peers(node, resources)
         self._require_quorum_without(node)
-        with self._drained(node, self._site.services):
+        with self._without_clients(node, {*self._site.services, "haproxy"}):
             self._pacemaker.progress.detail("waiting for Pacemaker to stop the services")
             machines.systemctl(self._cluster, node, "stop", "pacemaker")
         if upgrade:
@@ -162,13 +163,13 @@ class Rollout:
     def enter_standby(self, node: str) -> None:
         """Put *node* in standby once its peers can replace it and its requests have ended, and wait for the stops."""
         self._require_peers(node, self._resources_on(node))
-        with self._drained(node, self._site.services):
+        with self._without_clients(node, {*self._site.services, "haproxy"}):
             self._pacemaker.run("crm_standby", f"--node={node}", "--lifetime=forever", "--update=on")
             self._pacemaker.wait_vacated(node)
 
     def leave_standby(self, nodes: Collection[str]) -> None:
         """End the standby of *nodes*, and wait until their services are ready."""
-        self.undrain(self._cluster.nodes)
+        self.end_temporary_measures()
         for node in nodes:
             for lifetime in ("forever", "reboot"):
                 self._pacemaker.run("crm_standby", f"--node={node}", f"--lifetime={lifetime}", "--delete")
@@ -191,7 +192,7 @@ class Rollout:
         if state.online:
             self._require_peers(node, self._resources_on(node))
             self._require_quorum_without(node)
-            with self._drained(node, self._site.services):
+            with self._without_clients(node, {*self._site.services, "haproxy"}):
                 machines.systemctl(self._cluster, node, "disable", "--now", "pacemaker", "corosync")
         self._pacemaker.wait(
             f"{node} to leave",
@@ -271,6 +272,14 @@ class Rollout:
         return []
 
     @contextmanager
+    def _without_clients(self, node: str, services: Collection[str]) -> Iterator[None]:
+        """Keep the clients away from *services* on *node* for the ``with`` block, without failing a request."""
+        # The addresses move first, because their move reloads the node's HAProxy, which forgets the drained servers.
+        moved = address_move.addresses_moved(self._pacemaker, self._site, node)
+        with moved if "haproxy" in services else nullcontext(), self._drained(node, services):
+            yield
+
+    @contextmanager
     def _drained(self, node: str, services: Collection[str]) -> Iterator[None]:
         """Drain the HTTP *services* on *node* for the ``with`` block: send no new requests, and let current ones end.
 
@@ -309,8 +318,9 @@ class Rollout:
             self.undrain(proxies)
 
     def end_temporary_measures(self) -> None:
-        """Start the instances that an interrupted run has stopped, and enable the servers that it has drained."""
+        """Undo what an interrupted run has done for a time: stop instances, drain servers, and move addresses."""
         self._pacemaker.release()
+        address_move.end(self._cluster.remote, self._cluster.nodes)
         self.undrain(self._cluster.nodes)
 
     def undrain(self, nodes: Collection[str]) -> None:
