@@ -20,7 +20,7 @@ from quorate.lib.cluster.remote import Unreachable
 from quorate.lib.errors import Failed
 from quorate.lib.ocf.declare import PID_FILE
 from tests.support.lab.environment import NAME
-from tests.support.lab.procedures import under_load
+from tests.support.lab.procedures import keep_alive_clients, under_load
 
 pytestmark = pytest.mark.stage("tools")
 
@@ -67,11 +67,29 @@ def test_a_change_is_previewed_made_and_taken_back(lab: Lab, tmp_path: Path) -> 
 def test_a_standby_fails_no_request(lab: Lab, tmp_path: Path) -> None:
     def take_out_and_bring_back() -> None:
         try:
-            quorate(lab, "standby", lab.nodes[0], "--yes")
+            with keep_alive_clients(lab):
+                quorate(lab, "standby", lab.nodes[0], "--yes")
         finally:
             quorate(lab, "online", lab.nodes[0], "--yes")
 
     under_load(lab, tmp_path, take_out_and_bring_back, APIS, uninterrupted=APIS)
+
+
+@pytest.mark.parametrize("command", [("restart", "haproxy"), ("restart", "--machines")], ids=" ".join)
+def test_the_move_of_a_floating_address_fails_no_request(lab: Lab, tmp_path: Path, command: tuple[str, ...]) -> None:
+    holders = {instance.node for instance in lab.health().instances if instance.resource == "vip-public"}
+    if not holders:
+        pytest.skip("needs a lab with virtual IPs")
+    (holder,) = holders
+
+    def restart() -> None:
+        with keep_alive_clients(lab):
+            quorate(lab, *command, "--node", holder, "--yes")
+
+    under_load(lab, tmp_path, restart, APIS, uninterrupted=APIS)
+    for node in lab.nodes:
+        assert "quorate_move" not in lab.exec(node, ["nft", "list", "tables"]).out
+        assert "2013" not in lab.exec(node, ["ip", "rule"]).out
 
 
 def test_a_backup_avoids_a_node_without_space(lab: Lab, tmp_path: Path) -> None:

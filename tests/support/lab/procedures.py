@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import random
+import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
+from http.client import HTTPConnection, HTTPSConnection
 from pathlib import Path
 
 from quorate.lab.chaos import runner
@@ -15,6 +18,7 @@ from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.base import Injected
 from quorate.lab.logs import events
+from quorate.lab.services import tls_context
 from quorate.lab.workloads.base import LoadProfile
 from tests.support.lab.outcomes import assert_valid, print_verdicts
 
@@ -55,3 +59,30 @@ def under_load(
     assert not outcome.error, outcome.error
     assert not [event for event in events.cluster_events(lab, began) if event.kind in (events.FAILED, events.FENCED)]
     assert_valid(outcome)
+
+
+@contextmanager
+def keep_alive_clients(lab: Lab) -> Iterator[None]:
+    """Ask Keystone through each floating address, and reconnect only when told to. No request may fail."""
+    done = threading.Event()
+
+    def ask(address: str) -> None:
+        if lab.ca_file:
+            connection = HTTPSConnection(address, 5000, timeout=30, context=tls_context(lab.ca_file))
+        else:
+            connection = HTTPConnection(address, 5000, timeout=30)
+        with closing(connection):
+            while not done.wait(0.1):
+                connection.request("GET", "/v3")
+                response = connection.getresponse()
+                response.read()
+                assert response.status == 200
+
+    with ThreadPoolExecutor() as pool:
+        clients = [pool.submit(ask, address) for _, address in lab.topology.frontend.addresses]
+        try:
+            yield
+        finally:
+            done.set()
+    for client in clients:
+        client.result()
