@@ -18,7 +18,7 @@ from typing import Any
 
 import pytest
 
-from quorate.admin.workstation.deploy.services.accounts import change_accounts
+from quorate.admin.workstation.deploy.services.accounts import change_accounts, sql
 from quorate.agents.common.sql_readiness import TABLE
 from quorate.agents.sentinel.decide.reports import EscalationStep
 from quorate.agents.sentinel.decide.rule import WINDOW
@@ -77,13 +77,21 @@ def findings(lab: Lab, nodes: Sequence[str]) -> list[dict[str, Any]]:
 
 
 @contextmanager
-def blocked_applier(lab: Lab, node: str) -> Iterator[None]:
-    """Lock the table of the readiness checks on *node*, which holds up all commits for a few seconds."""
+def blocked_applier(lab: Lab, node: str, writer: str) -> Iterator[None]:
+    """Lock the table of the readiness checks on *node*, which holds up all commits for a few seconds.
+
+    The other members wait only when the blocked member starts flow control, at about 28 queued write sets. The clients
+    may all be waiting for *node*, and the readiness checks alone need longer than LOCK_TIME to fill that queue. So the
+    member on *writer* gets further writes.
+    """
+    sql(lab, writer, "CREATE TABLE shop.filler (number INT PRIMARY KEY)")
     lock = f"LOCK TABLES {TABLE} READ; DO SLEEP({LOCK_TIME})"
-    with ThreadPoolExecutor(1) as pool:
-        session = pool.submit(lab.exec, node, ["mariadb", "-e", lock])
+    writes = "".join(f"INSERT INTO shop.filler VALUES ({number}); DO SLEEP(0.02);\n" for number in range(300))
+    with ThreadPoolExecutor(2) as pool:
+        sessions = [pool.submit(sql, lab, node, lock), pool.submit(sql, lab, writer, writes)]
         yield
-        session.result()
+        for session in sessions:
+            session.result()
 
 
 def assert_old_node_is_only_withdrawn(lab: Lab, upgraded: Sequence[str]) -> None:
@@ -103,7 +111,7 @@ def assert_old_node_is_only_withdrawn(lab: Lab, upgraded: Sequence[str]) -> None
     # A sentinel that has only just started would not vote anyway.
     time.sleep(2 * WINDOW)
     assert findings(lab, upgraded) == []
-    with blocked_applier(lab, old):
+    with blocked_applier(lab, old, writer=upgraded[0]):
         wait_until(f"both sentinels withhold the removal of {old}", is_removal_withheld, LOCK_TIME)
     wait_until(f"{old} is back in service", lambda: not findings(lab, upgraded), 60)
     for node in upgraded:
