@@ -66,21 +66,21 @@ def test_a_change_is_previewed_made_and_taken_back(lab: Lab, tmp_path: Path) -> 
 
 def test_a_standby_fails_no_request(lab: Lab, tmp_path: Path) -> None:
     def take_out_and_bring_back() -> None:
-        try:
-            with keep_alive_clients(lab):
+        with keep_alive_clients(lab):
+            try:
                 quorate(lab, "standby", lab.nodes[0], "--yes")
-        finally:
-            quorate(lab, "online", lab.nodes[0], "--yes")
+            finally:
+                quorate(lab, "online", lab.nodes[0], "--yes")
 
     under_load(lab, tmp_path, take_out_and_bring_back, APIS, uninterrupted=APIS)
 
 
 @pytest.mark.parametrize("command", [("restart", "haproxy"), ("restart", "--machines")], ids=" ".join)
 def test_the_move_of_a_floating_address_fails_no_request(lab: Lab, tmp_path: Path, command: tuple[str, ...]) -> None:
-    holders = {instance.node for instance in lab.health().instances if instance.resource == "vip-public"}
+    holders = [each.node for each in lab.health().instances if each.resource.startswith(("vip-", "alias-n"))]
     if not holders:
-        pytest.skip("needs a lab with virtual IPs")
-    (holder,) = holders
+        pytest.skip("needs a lab with floating addresses")
+    holder = holders[-1]
 
     def restart() -> None:
         with keep_alive_clients(lab):

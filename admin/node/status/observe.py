@@ -77,7 +77,7 @@ FRESH_TIME = 7.0
 FRESH_POLL_INTERVAL = 0.5
 OVERVIEW_LIFETIME = 2.0
 """Seconds by which the answers of Pacemaker and the sentinel may be older than the checks."""
-_MEASURED_LATE = "The measurements did not finish in time"
+_MEASURED_LATE = "Some capacity checks did not finish in time; add --full"
 _NOT_DURING_FAULT = "Only the disks and the queues are measured during a fault; add --full"
 _CHEAP_READINGS = (capacity.Kind.DISK, capacity.Kind.QUEUE)
 

@@ -1,4 +1,4 @@
-"""Move the floating addresses off a healthy node without breaking a connection.
+"""Move the floating addresses off a healthy node, and back, without breaking a connection.
 
 A TCP connection cannot move to another node. So each connection stays on the node that has accepted it:
 
@@ -8,7 +8,7 @@ A TCP connection cannot move to another node. So each connection stays on the no
 2. The new holder sends the packets of each connection that it has not accepted to the old holder.
 3. The old holder's HAProxy closes each of its connections after a response. Then both measures end.
 
-GitHub's load balancer GLB drains a proxy in the same way, and calls step 2 the "second chance".
+A measure that fails is only reported, because the address must still move.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from dataclasses import dataclass
 from ipaddress import ip_address
 
 from quorate.admin.workstation.deploy import shell
@@ -31,29 +32,52 @@ CLOSE_TIMEOUT = 35.0
 _MAC_ADDRESS = re.compile(r"[0-9a-f]{2}(:[0-9a-f]{2}){5}")
 
 
+@dataclass(frozen=True)
+class _Move:
+    """An *address* that is about to leave its *holder* for one of the nodes *candidates*."""
+
+    address: FloatingAddress
+    holder: str
+    candidates: Sequence[str]
+
+
 @contextmanager
-def addresses_moved(pacemaker: Pacemaker, site: Site, node: str) -> Iterator[None]:
-    """Move the front end's addresses off *node*, and keep them away from it for the ``with`` block. Raises Failed."""
-    remote = pacemaker.cluster.remote
+def moved_off(pacemaker: Pacemaker, site: Site, node: str) -> Iterator[None]:
+    """Move the front end's addresses off *node* before the ``with`` block. Raises Failed.
+
+    This uses :meth:`Pacemaker.hold`, which lasts until the block ends or calls that method itself.
+    """
     peers = [name for name in pacemaker.cluster.nodes if name in site.proxy_hosts and name != node]
-    addresses = _held_by(pacemaker, site, node) if peers else []
-    if not addresses:
+    holders = _holders(pacemaker, [ip for _, ip in site.frontend.addresses if peers])
+    moves = [_Move(address, node, peers) for address, holder in holders.items() if holder == node]
+    if not moves:
         yield
         return
-    resources = [address.resource for address in addresses]
+    resources = [move.address.resource for move in moves]
     try:
-        try:
-            end(remote, [node, *peers])
-            for address in addresses:
-                _keep_connections(pacemaker, address, node, peers)
+        with _connections_kept(pacemaker, moves):
             pacemaker.hold(resources, node)
             pacemaker.wait_started(resources)
-            _close_connections(pacemaker, addresses, node)
-        finally:
-            end(remote, [node, *peers])
         yield
     finally:
         pacemaker.release()
+
+
+@contextmanager
+def returning(pacemaker: Pacemaker, site: Site, nodes: Collection[str]) -> Iterator[None]:
+    """Keep the connections to the round-robin addresses of *nodes*, which return during the ``with`` block."""
+    # A round-robin address is named after its node.
+    homes = {
+        str(ip_address(ip)): name for name, ip in site.frontend.addresses if name in nodes and name in site.proxy_hosts
+    }
+    holders = _holders(pacemaker, homes)
+    moves = [_Move(each, holder, [homes[each.ip]]) for each, holder in holders.items() if holder != homes[each.ip]]
+    if not moves:
+        yield
+        return
+    with _connections_kept(pacemaker, moves):
+        yield
+        pacemaker.settle()
 
 
 def end(remote: Remote, nodes: Collection[str]) -> None:
@@ -66,38 +90,66 @@ def end(remote: Remote, nodes: Collection[str]) -> None:
     call_each(end_on, nodes)
 
 
-def _held_by(pacemaker: Pacemaker, site: Site, node: str) -> list[FloatingAddress]:
-    front_end = {str(ip_address(ip)) for _, ip in site.frontend.addresses}
-    if not front_end:
-        return []
-    running = {each.resource for each in pacemaker.status().instances if each.node == node and each.healthy}
-    return [each for each in floating_addresses(pacemaker.cib()) if each.ip in front_end and each.resource in running]
+def _holders(pacemaker: Pacemaker, ips: Collection[str]) -> dict[FloatingAddress, str]:
+    """Return the node on which Pacemaker runs each of the addresses *ips*. A stopped address is left out."""
+    if not ips:
+        return {}
+    wanted = {str(ip_address(ip)) for ip in ips}
+    nodes = {instance.resource: instance.node for instance in pacemaker.status().instances if instance.healthy}
+    configured = floating_addresses(pacemaker.cib())
+    return {each: nodes[each.resource] for each in configured if each.ip in wanted and each.resource in nodes}
 
 
-def _keep_connections(pacemaker: Pacemaker, address: FloatingAddress, holder: str, peers: Collection[str]) -> None:
-    """Prepare *holder* and *peers* for the move. A failure is only reported, because the node must still get out."""
+@contextmanager
+def _connections_kept(pacemaker: Pacemaker, moves: Sequence[_Move]) -> Iterator[None]:
+    """Let the connections survive those of *moves* that happen in the block, and then wait until they have ended."""
     remote = pacemaker.cluster.remote
+    nodes = sorted({node for move in moves for node in (move.holder, *move.candidates)})
+    end(remote, nodes)
     try:
-        mac = shell.run(remote, holder, "address_move", "keep", address.ip).strip()
-        if not _MAC_ADDRESS.fullmatch(mac):
-            raise Failed(f"{holder} has sent the invalid MAC address {mac[:40]!r}")
-        call_each(lambda peer: shell.run(remote, peer, "address_move", "forward", address.ip, mac, address.nic), peers)
-    except Failed as failure:
-        pacemaker.progress.note(f"warning: the open connections to {address.ip} can break: {failure}")
+        for move in moves:
+            try:
+                _prepare(remote, move)
+            except Failed as failure:
+                pacemaker.progress.note(f"warning: the open connections to {move.address.ip} can break: {failure}")
+        try:
+            yield
+        finally:
+            # Also wait after Ctrl-C, because an address may already have moved. A second Ctrl-C ends the wait.
+            _finish(pacemaker, moves)
+    finally:
+        end(remote, nodes)
 
 
-def _close_connections(pacemaker: Pacemaker, addresses: Sequence[FloatingAddress], node: str) -> None:
-    """Wait until the connections that *node* still has at *addresses* have ended, and report those that have not."""
+def _prepare(remote: Remote, move: _Move) -> None:
+    ip, interface = move.address.ip, move.address.nic
+    mac = shell.run(remote, move.holder, "address_move", "keep", ip).strip()
+    if not _MAC_ADDRESS.fullmatch(mac):
+        raise Failed(f"{move.holder} has sent the invalid MAC address {mac[:40]!r}")
+    call_each(lambda node: shell.run(remote, node, "address_move", "forward", ip, mac, interface), move.candidates)
+
+
+def _finish(pacemaker: Pacemaker, moves: Sequence[_Move]) -> None:
+    """Wait until the old holders have no connection at an address that has left them."""
     remote = pacemaker.cluster.remote
+
+    def count(move: _Move) -> int:
+        return len(shell.run(remote, move.holder, "address_move", "connections", move.address.ip).splitlines())
 
     def still_open() -> list[str]:
-        listings = {each.ip: shell.run(remote, node, "address_move", "connections", each.ip) for each in addresses}
-        return [f"{len(text.splitlines())} to {ip} are open" for ip, text in listings.items() if text.strip()]
+        counts = {move.address.ip: count(move) for move in made}
+        return [f"open connections to {ip}: {number}" for ip, number in counts.items() if number]
 
     try:
-        if still_open():
-            # After a reload, the old worker ends each keep-alive connection with its next response.
-            shell.run(remote, node, "haproxy", "reload")
-            pacemaker.wait(f"the connections to {node} to end", still_open, CLOSE_TIMEOUT)
+        holders = _holders(pacemaker, [move.address.ip for move in moves])
+        made = [move for move in moves if holders.get(move.address) != move.holder]
+        for move in made:
+            target = holders.get(move.address, "another node")
+            pacemaker.progress.note(f"{move.address.ip} moves from {move.holder} to {target}")
+        # After a reload, the old worker ends each keep-alive connection with its next response.
+        for node in {move.holder for move in made if count(move)}:
+            with suppress(Failed):
+                shell.run(remote, node, "haproxy", "reload")
+        pacemaker.wait("the old holder's connections to end", still_open, CLOSE_TIMEOUT)
     except Failed as failure:
-        pacemaker.progress.note(f"warning: the last connections to {node} are cut: {failure}")
+        pacemaker.progress.note(f"warning: the old holder's last connections are cut: {failure}")

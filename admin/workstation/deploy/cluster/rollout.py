@@ -117,7 +117,7 @@ class Rollout:
         # APIs of the node until it is back.
         proxy = objects.primitive_of(live, "haproxy") if "haproxy" in services else ""
         apis = [name for name, service in self._site.services.items() if proxy and service.is_http]
-        with self._without_clients(node, {*services, *apis}):
+        with self._without_addresses(node) if proxy else nullcontext(), self._drained(node, {*services, *apis}):
             try:
                 self._pacemaker.hold(resources, node)
                 while_stopped()
@@ -139,7 +139,7 @@ class Rollout:
         resources = self._resources_on(node)
         self._require_peers(node, resources)
         self._require_quorum_without(node)
-        with self._without_clients(node, {*self._site.services, "haproxy"}):
+        with self._without_clients(node):
             self._pacemaker.progress.detail("waiting for Pacemaker to stop the services")
             machines.systemctl(self._cluster, node, "stop", "pacemaker")
         if upgrade:
@@ -156,28 +156,30 @@ class Rollout:
             return [] if is_back else [f"{node} is shutting down"]
 
         self._pacemaker.wait(f"{node} to boot", problems)
-        self._pacemaker.wait_online([node])
-        self._pacemaker.wait_started(resources, node)
-        self._pacemaker.wait_node_ready(node, resources)
+        with address_move.returning(self._pacemaker, self._site, [node]):
+            self._pacemaker.wait_online([node])
+            self._pacemaker.wait_started(resources, node)
+            self._pacemaker.wait_node_ready(node, resources)
 
     def enter_standby(self, node: str) -> None:
         """Put *node* in standby once its peers can replace it and its requests have ended, and wait for the stops."""
         self._require_peers(node, self._resources_on(node))
-        with self._without_clients(node, {*self._site.services, "haproxy"}):
+        with self._without_clients(node):
             self._pacemaker.run("crm_standby", f"--node={node}", "--lifetime=forever", "--update=on")
             self._pacemaker.wait_vacated(node)
 
     def leave_standby(self, nodes: Collection[str]) -> None:
         """End the standby of *nodes*, and wait until their services are ready."""
         self.end_temporary_measures()
-        for node in nodes:
-            for lifetime in ("forever", "reboot"):
-                self._pacemaker.run("crm_standby", f"--node={node}", f"--lifetime={lifetime}", "--delete")
-        self._pacemaker.wait_online(nodes)
-        clones = {instance.resource for instance in self._pacemaker.status().instances if instance.clone}
-        for node in nodes:
-            self._pacemaker.wait_started(clones, node)
-            self._pacemaker.wait_node_ready(node, clones)
+        with address_move.returning(self._pacemaker, self._site, nodes):
+            for node in nodes:
+                for lifetime in ("forever", "reboot"):
+                    self._pacemaker.run("crm_standby", f"--node={node}", f"--lifetime={lifetime}", "--delete")
+            self._pacemaker.wait_online(nodes)
+            clones = {instance.resource for instance in self._pacemaker.status().instances if instance.clone}
+            for node in nodes:
+                self._pacemaker.wait_started(clones, node)
+                self._pacemaker.wait_node_ready(node, clones)
 
     def remove(self, node: str) -> None:
         """Stop the cluster on *node* for good, and remove its broker. A dead node must have been fenced.
@@ -192,7 +194,7 @@ class Rollout:
         if state.online:
             self._require_peers(node, self._resources_on(node))
             self._require_quorum_without(node)
-            with self._without_clients(node, {*self._site.services, "haproxy"}):
+            with self._without_clients(node):
                 machines.systemctl(self._cluster, node, "disable", "--now", "pacemaker", "corosync")
         self._pacemaker.wait(
             f"{node} to leave",
@@ -272,11 +274,19 @@ class Rollout:
         return []
 
     @contextmanager
-    def _without_clients(self, node: str, services: Collection[str]) -> Iterator[None]:
-        """Keep the clients away from *services* on *node* for the ``with`` block, without failing a request."""
+    def _without_clients(self, node: str) -> Iterator[None]:
+        """Keep all clients away from *node* for the ``with`` block."""
         # The addresses move first, because their move reloads the node's HAProxy, which forgets the drained servers.
-        moved = address_move.addresses_moved(self._pacemaker, self._site, node)
-        with moved if "haproxy" in services else nullcontext(), self._drained(node, services):
+        with address_move.moved_off(self._pacemaker, self._site, node), self._drained(node, self._site.services):
+            yield
+
+    @contextmanager
+    def _without_addresses(self, node: str) -> Iterator[None]:
+        """Move the floating addresses off *node* for a ``with`` block that restarts its HAProxy."""
+        with (
+            address_move.moved_off(self._pacemaker, self._site, node),
+            address_move.returning(self._pacemaker, self._site, [node]),
+        ):
             yield
 
     @contextmanager

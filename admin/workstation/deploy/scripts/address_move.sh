@@ -14,11 +14,12 @@ fail() { echo "$*" >&2 && exit 1; }
 
 # Records a command that undoes a change. "end" runs the command, or else a timer does.
 undo_with() {
-    if [ ! -e $undo.$$ ]; then
+    if [ -z "${record-}" ]; then
+        record=$(mktemp $undo.XXXXXX)
         # shellcheck disable=SC2016
-        setsid sh -c 'sleep 600; sh "$0"; rm "$0"' $undo.$$ </dev/null >/dev/null 2>&1 &
+        setsid sh -c 'sleep 600; sh "$0"; rm "$0"' "$record" </dev/null >/dev/null 2>&1 &
     fi
-    echo "$*" >>$undo.$$
+    echo "$*" >>"$record"
 }
 
 mac_of() { ip -oneline link show dev "$1" | sed -n 's|.*link/ether \([0-9a-f:]*\) .*|\1|p'; }
