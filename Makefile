@@ -37,8 +37,8 @@ OFFLINE = $(BIN)/pytest --numprocesses 4 --dist loadfile tests/unit tests/confor
 UNLESS_ROOT = $(if $(filter 0,$(shell id -u)),, and not root)
 # The offline tests run these programs and libraries. Debian 13 has a package for each fence agent.
 FENCE_AGENTS = $(if $(filter 13.%,$(shell cat /etc/debian_version 2>/dev/null)),fence-agents-apc fence-agents-ipmilan,fence-agents)
-TEST_PACKAGES = corosync erlang-base $(FENCE_AGENTS) git haproxy ipmitool logrotate memcached nftables openssh-server pcs \
-  python3-oslo.config python3-pyghmi resource-agents shellcheck socat systemd
+TEST_PACKAGES = corosync erlang-base $(FENCE_AGENTS) galera-4 git haproxy ipmitool logrotate memcached nftables \
+  openssh-server pcs python3-oslo.config python3-pyghmi resource-agents shellcheck socat systemd
 export QUORATE_LAB = $(LAB)
 export QUORATE_SUBNET = $(SUBNET)
 export QUORATE_RELEASE = $(RELEASE)

@@ -66,7 +66,7 @@ DEFECTS = {
     ),
     "galera data": (
         f"mariadb -e 'CREATE DATABASE {DATABASE}; CREATE TABLE {DATABASE}.t (n INT PRIMARY KEY);"
-        f" SET SESSION wsrep_on = 0; INSERT INTO {DATABASE}.t VALUES (1)'",
+        f" SET SESSION wsrep_on = 0, sql_log_bin = 0; INSERT INTO {DATABASE}.t VALUES (1)'",
         f"mariadb -e 'DROP DATABASE IF EXISTS {DATABASE}'",
     ),
 }

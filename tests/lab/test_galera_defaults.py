@@ -21,6 +21,7 @@ from tests.support.lab.tables import DATABASE, assert_one_primary_component, dat
 pytestmark = pytest.mark.stage("incidents")
 
 LOG = "/var/log/mysql/error.log"
+REPLICATION_NOT_SUPPORTED = 4165
 FAILING_STATEMENTS = (
     "CREATE TABLE rows_written (i INT PRIMARY KEY)",
     "ALTER TABLE rows_written ADD node INT",
@@ -95,6 +96,22 @@ def test_a_member_that_fails_a_ddl_statement_ends_with_the_same_table(lab: Lab) 
     assert_one_primary_component(lab)
     assert [sql(lab, node, f"SELECT * FROM {table}") for node in lab.nodes] == ["1\t42"] * 3
     assert "Using openssl based encryption with socat" in lab.exec("n3", ["cat", LOG]).out
+
+
+@pytest.mark.stage("data")
+def test_a_write_that_would_stay_on_one_member_is_refused(lab: Lab, password: str) -> None:
+    """Regression: rows in a MyISAM table were acknowledged, and the next SST removed them."""
+    with same_membership(lab), database(lab, "n1", password) as connection, connection.cursor() as cursor:
+        for engine in ("MyISAM", "Aria"):
+            cursor.execute(f"CREATE OR REPLACE TABLE legacy (i INT PRIMARY KEY) ENGINE={engine}")
+            with pytest.raises(connection.DatabaseError) as refusal:
+                cursor.execute("INSERT INTO legacy VALUES (1)")
+            assert refusal.value.args[0] == REPLICATION_NOT_SUPPORTED
+        cursor.execute("DROP TABLE legacy")
+        alone = "SET wsrep_on = OFF; INSERT INTO rows_written (node) VALUES ('n1')"
+        assert lab.exec("n1", ["mariadb", "-e", alone, DATABASE], check=False).rc
+        write(lab, "n1", password, 1)
+    assert [rows(lab, node, password) for node in lab.nodes] == [1] * 3
 
 
 def fail_statements(lab: Lab, node: str, password: str) -> None:

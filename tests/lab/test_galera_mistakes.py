@@ -56,7 +56,8 @@ def failed_start(lab: Lab, node: str) -> str:
 @pytest.mark.parametrize(("number", "mistake"), list(enumerate(MISTAKES)), ids=[each.split()[0] for each in MISTAKES])
 def test_the_node_keeps_its_data_and_returns_once_corrected(lab: Lab, password: str, number: int, mistake: str) -> None:
     # Galera does not replicate this row, so an SST would remove it.
-    sql(lab, "n3", "CREATE TABLE legacy (i INT) ENGINE=MyISAM; INSERT INTO legacy VALUES (1); FLUSH TABLES legacy")
+    sql(lab, "n3", "CREATE TABLE legacy (i INT) ENGINE=MyISAM")
+    sql(lab, "n3", "SET sql_log_bin = 0; INSERT INTO legacy VALUES (1); FLUSH TABLES legacy")
     lab.exec("n3", ["tee", OPTION_FILE], stdin=f"[mysqld]\n{mistake}\n")
     try:
         # After a clean shutdown, the mistake shows only once the server has joined. After a crash, it may show before.
