@@ -41,6 +41,12 @@ ALIAS_STARTED = StateFile(
     lifetime="Until the stop.",
     if_lost="The monitor reports that the instance is not running, and Pacemaker starts it again.",
 )
+KNOWN_ADDRESSES = StateFile(
+    "/var/lib/quorate/{id}.addresses",
+    purpose="The pairs in the parameter `addresses`, and the earlier pairs whose records are still to be removed.",
+    lifetime="Permanent. An earlier pair is dropped when its record is gone.",
+    if_lost="The record of a removed address stays, unless another node still knows that address.",
+)
 ADDRESSES_ATTRIBUTE = NodeAttribute(
     "quorate-{id}",
     purpose=f"This node's addresses at which the service is usable, or `{NO_ADDRESSES}`.",
@@ -103,9 +109,10 @@ class DnsAlias(Agent):
     longdesc = (
         "Adds this node's A and AAAA records to a name when it starts and withdraws them when it stops, using dynamic "
         "updates (RFC 2136) signed with a TSIG key. It also withdraws the records of lost nodes and repairs drift. It "
-        "never removes the last record of a type or an address that is not in 'addresses', and changes nothing without "
-        "quorum. A DNS problem never fails a start or a stop: the depth-0 monitor reports it as OCF_DEGRADED. Run it "
-        "as an anonymous clone with interleave=true and notify=true, colocated with the service and ordered after it."
+        "keeps the last record of each type in 'addresses', and any address that was never listed there. It changes "
+        "nothing without quorum. A DNS problem never fails a start or a stop: the depth-0 monitor reports it as "
+        "OCF_DEGRADED. Run it as an anonymous clone with interleave=true and notify=true, colocated with the service "
+        "and ordered after it."
     )
     parameters = (
         Parameter(
@@ -121,8 +128,8 @@ class DnsAlias(Agent):
             required=True,
             shortdesc="Addresses of the nodes",
             longdesc="The addresses to publish, as NODE=ADDRESS pairs separated by spaces. Repeat a node to give it "
-            "an IPv4 and an IPv6 address. The name's records with any other address are left alone, so "
-            "remove a node from this list only after its records have been withdrawn.",
+            "an IPv4 and an IPv6 address. If you remove an address from this list, its record is withdrawn. The "
+            "name's records with any other address are left alone.",
             reloadable=True,
         ),
         Parameter(
@@ -222,8 +229,8 @@ class DnsAlias(Agent):
         def apply() -> None:
             alias = Alias(self.params)
             answering = self._answering(alias)
-            # Keep treating this node's previous addresses as its own, so that their records are removed. Once the new
-            # addresses are published, the old records would look like somebody else's.
+            # Keep treating this node's previous addresses as its own, so that their records are removed even if
+            # KNOWN_ADDRESSES lacks them, as it does just after an upgrade from 0.4.0.
             for address in self._published().get(self.node(), ()):
                 alias.owners.setdefault(address, self.node())
             self._publish(answering)
@@ -339,14 +346,18 @@ class DnsAlias(Agent):
 
         If *answering* is None, this node's own records stay as they are.
         """
+        known = self._known_owners()
+        owners = known | alias.owners
+        self._store_owners(owners)
         # This many attempts are enough: an update is rejected only if another node's update has succeeded, and a node
         # rarely sends more than one.
         for _ in range(len(alias.owners) + 2):
             # Read the DNS records before the peers' attributes, because a peer publishes its attribute before it adds a
             # record.
             records = self._query(alias)
-            update = self._decide(alias, records, answering)
+            update = self._decide(alias, owners, records, answering)
             if not update:
+                self._store_owners({address: known[address] for address in known.keys() & records} | alias.owners)
                 return records
             change = f"{update} for {alias.name}"
             if not self.may_change(change):
@@ -355,14 +366,38 @@ class DnsAlias(Agent):
             self._send(alias, update)
         raise OcfError(DEGRADED, f"Updates have no effect: cannot {change}; check for DNS views and other writers")
 
-    def _decide(self, alias: Alias, records: dict[str, int], answering: set[str] | None) -> Update:
-        """Return the update that is due. Raises OcfError(DEGRADED) if one may be due, but this node must not decide."""
-        local = self._local(alias)
-        peers = {address: alias.owners[address] for address in records.keys() & alias.owners.keys() - local}
+    def _known_owners(self) -> dict[str, str]:
+        try:
+            return parse_owners(self.host.files.read(KNOWN_ADDRESSES.path(self.context.instance)).decode())
+        except (OSError, ValueError):
+            return {}
+
+    def _store_owners(self, owners: dict[str, str]) -> None:
+        """Write KNOWN_ADDRESSES if it differs. An error is only logged, so that a full disk prevents no update."""
+        if owners == self._known_owners():
+            return
+        path = KNOWN_ADDRESSES.path(self.context.instance)
+        pairs = "".join(f"{node}={address}\n" for address, node in sorted(owners.items()))
+        try:
+            self.host.files.make_dir(KNOWN_ADDRESSES.directory(), 0o755)
+            self.host.files.write(path, pairs.encode())
+        except OSError as error:
+            self.log.warning(f"{self.context.action}: cannot write {path}: {error}")
+
+    def _decide(
+        self, alias: Alias, owners: dict[str, str], records: dict[str, int], answering: set[str] | None
+    ) -> Update:
+        """Return the update that is due. Raises OcfError(DEGRADED) if one may be due, but this node must not decide.
+
+        *owners* (``{address: node}``) has the configured addresses, and those that have left the configuration.
+        """
+        local = {address for address, owner in owners.items() if owner == self.node()}
+        peers = {address: owners[address] for address in records.keys() & owners.keys() - local}
 
         def update_without(unusable: set[str]) -> Update:
             ours = unusable if answering is None else unusable | local
-            return decide(records, ours=ours, local=local, usable=answering or set(), ttl=alias.ttl)
+            usable = answering or set()
+            return decide(records, ours=ours, local=local, usable=usable, ttl=alias.ttl, configured=alias.owners.keys())
 
         # A stop never removes the peers' records. A stop also runs on a node that is rejoining, whose CIB may still be
         # outdated.

@@ -2,10 +2,12 @@
 
 The nodes decide independently, on observations that may be out of date. These invariants hold for any interleaving:
 
-1. A record whose address is not one of ours is never removed.
+1. A record whose address is not one of ours is never removed. An address that has left the configuration stays ours
+   until its record is gone.
 2. An RRset (the name's A records, or its AAAA records) never becomes empty. The server applies an update only if each
    RRset that loses a record is still exactly as observed (RFC 2136, section 2.4.2), so that nodes which withdraw at
-   the same time cannot each rely on the record of another.
+   the same time cannot each rely on the record of another. The exception is a type of which no address is configured
+   any more, because nothing would ever replace its last record.
 3. A node adds only its own usable addresses, so a late peer cannot undo a withdrawal.
 4. Once every running node has applied a current decision, each RRset holds the usable addresses and the foreign
    records. If that would be nothing, it keeps one record, because resolvers would cache the negative answer.
@@ -67,7 +69,15 @@ def unusable_on_peers(
     return unusable
 
 
-def decide(records: Mapping[str, int], *, ours: Set[str], local: Set[str], usable: Set[str], ttl: int) -> Update:
+def decide(
+    records: Mapping[str, int],
+    *,
+    ours: Set[str],
+    local: Set[str],
+    usable: Set[str],
+    ttl: int,
+    configured: Set[str] | None = None,
+) -> Update:
     """Return the update that this node should send. It is false if there is nothing to change.
 
     Args:
@@ -76,14 +86,17 @@ def decide(records: Mapping[str, int], *, ours: Set[str], local: Set[str], usabl
         local: The addresses of this node.
         usable: The addresses among *ours* at which the service answers.
         ttl: The TTL that records should have.
+        configured: The addresses that any node may still publish. By default, these are *ours*.
     """
     add = sorted(address for address in local & usable if records.get(address) != ttl)
     remove: list[str] = []
     expected: list[str] = []
+    configured_types = {is_ipv6(address) for address in (ours if configured is None else configured)}
     for ipv6 in (False, True):
         present = sorted(address for address in records if is_ipv6(address) == ipv6)
         stale = [address for address in present if address in ours and address not in usable]
-        if stale and stale == present and not any(is_ipv6(address) == ipv6 for address in add):
+        would_be_empty = stale == present and not any(is_ipv6(address) == ipv6 for address in add)
+        if stale and would_be_empty and ipv6 in configured_types:
             # Prefer to keep this node's record: this host is alive, so clients get a refusal instead of a timeout.
             stale.remove(next((address for address in stale if address in local), stale[0]))
         if stale:

@@ -101,7 +101,7 @@ def require_free_ports(present: Collection[Listener], wanted: Sequence[Listener]
 
 
 def require_same_records(live: etree._Element, target: etree._Element, nodes: Collection[str]) -> None:
-    """Raise Problem if an alias loses an address of one of *nodes*. Its agent would leave that record in the zone."""
+    """Raise Problem if an alias loses an address of one of *nodes*, as it would in a move of the front end."""
     present = _values(live, "dns-alias", "addresses")
     for alias, addresses in _values(target, "dns-alias", "addresses").items():
         lost = set(present.get(alias, "").split()) - set(addresses.split())

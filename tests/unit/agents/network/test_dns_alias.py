@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.agents.network.dns_alias import DnsAlias
+from quorate.agents.network.dns_alias import KNOWN_ADDRESSES, DnsAlias
 from quorate.agents.network.nsupdate import parse_key
 from quorate.agents.sentinel.act import aliases
 from quorate.lib.ocf.agent import ActionContext
@@ -153,3 +153,53 @@ def test_sentinel_removes_a_withdrawn_peers_record(
     context = ActionContext(host, RecordingLog(), instance="r1", action="monitor", timeout=20, node="n1")
     aliases.remove_peers(context, given, lambda: ["n2"])
     assert set(records) == remaining
+
+
+def node_that_knows_n2(monkeypatch: pytest.MonkeyPatch, records: dict[str, int], address: str) -> FakeHost:
+    """Start the alias on n1 while n2 publishes *address*."""
+    host = FakeHost("n1", FakeCluster(("n1", "n2", "n3")))
+    serve_records(monkeypatch, records)
+    records[address] = 5
+    host.cluster.write("n2", "quorate-r1", address)
+    assert run_action(DnsAlias, host, "start", GIVEN | {"addresses": f"n1=192.0.2.1 n2={address}"})[0] == SUCCESS
+    assert address in records
+    return host
+
+
+@pytest.mark.parametrize("action", ["reload-agent", "start", "monitor"])
+@pytest.mark.parametrize("addresses", ["n1=192.0.2.1", "n1=192.0.2.1 n2=192.0.2.7"], ids=["removed", "changed"])
+@pytest.mark.parametrize("old", ["192.0.2.2", "2001:db8::2"], ids=["one of two", "last of its type"])
+def test_old_address_of_an_absent_node_is_withdrawn_once(
+    monkeypatch: pytest.MonkeyPatch, action: str, addresses: str, old: str
+) -> None:
+    records = {"192.0.2.99": 5}
+    host = node_that_knows_n2(monkeypatch, records, old)
+    host.cluster.partition(("n1", "n3"))
+    given = GIVEN | {"addresses": addresses}
+    assert run_action(DnsAlias, host, action, given)[0] == SUCCESS
+    assert set(records) == {"192.0.2.1", "192.0.2.99"}
+    # The operator may now use the address for a record of their own.
+    records[old] = 5
+    assert run_action(DnsAlias, host, "monitor", given, depth=10)[0] == SUCCESS
+    assert old in records
+
+
+def test_removed_address_is_remembered_until_it_may_be_withdrawn(monkeypatch: pytest.MonkeyPatch) -> None:
+    records: dict[str, int] = {}
+    host = node_that_knows_n2(monkeypatch, records, "192.0.2.2")
+    given = GIVEN | {"addresses": "n1=192.0.2.1"}
+    run_action(DnsAlias, host, "reload-agent", given)
+    assert "192.0.2.2" in records, "n2 still publishes the address"
+    host.cluster.partition(("n1",))
+    run_action(DnsAlias, host, "monitor", given, depth=10)
+    assert "192.0.2.2" in records, "n1 has no quorum"
+    host.cluster.partition(("n1", "n3"))
+    run_action(DnsAlias, host, "monitor", given, depth=10)
+    assert set(records) == {"192.0.2.1"}
+
+
+def test_damaged_list_of_known_addresses_is_replaced(monkeypatch: pytest.MonkeyPatch) -> None:
+    host = node_that_knows_n2(monkeypatch, {}, "192.0.2.2")
+    host.files.write(KNOWN_ADDRESSES.path("r1"), b"\xff\0")
+    assert run_action(DnsAlias, host, "monitor", GIVEN | {"addresses": "n1=192.0.2.1"}, depth=10)[0] == SUCCESS
+    assert host.files.read(KNOWN_ADDRESSES.path("r1")) == b"n1=192.0.2.1\n"
