@@ -64,7 +64,7 @@ class Enforcer:
 
         The rules that block a peer stay until they expire, so that a restarted sentinel can renew them.
         """
-        self._resets.prepare({}, (), ())
+        self._resets.prepare({}, (), (), self._exchange.own_stamp())
 
     def _banned_peers(self, judgement: Judgement) -> dict[str, str]:
         banned = {service: ban.finding.node for service, ban in judgement.bans_in_force().items()}
@@ -131,8 +131,11 @@ class Enforcer:
         floating = [address.ip for address in self._instances.configuration.settings.addresses]
         # Include this node's own address, because an isolated node sends the request for a reset to itself.
         peers = self._addresses(view)
-        prepare = partial(self._resets.prepare, {**brokers, WHOLE_NODE: all_ports}, peers.values(), floating)
+        ports = {**brokers, WHOLE_NODE: all_ports}
+        prepare = partial(self._resets.prepare, ports, peers.values(), floating, self._exchange.own_stamp())
         self._tasks.start("prepare for resets of the clients", prepare, interval=RESET_RULES_INTERVAL)
+        stamps = self._exchange.stamps()
         for finding in view.findings:
-            if finding.node in peers and finding.service in (WHOLE_NODE, *brokers):
-                self._resets.send(self._exchange.socket, finding.node, peers[finding.node], finding.service)
+            node = finding.node
+            if node in peers and node in stamps and finding.service in ports:
+                self._resets.send(self._exchange.socket, node, peers[node], finding.service, stamps[node])

@@ -4,6 +4,11 @@ No sentinel controls the HAProxy on a hypervisor, and that proxy's own checks ne
 each sentinel loads nftables rules in advance, and a peer triggers them with a UDP datagram that has a secret. For
 LIFETIME, the kernel then resets every connection to the withdrawn service's ports that does not come from a controller.
 A hypervisor's proxy gets its reset with the next keepalive, within two seconds.
+
+The kernel cannot check a signature, so the secret changes instead, which ends the use of a recorded datagram. It
+depends on the receiver's stamp: the name of its sentinel's run, and the PERIOD of its monotonic clock. The sender takes
+that stamp from the receiver's last report. A node that hangs neither reports nor changes its rules, so its last stamp
+stays valid.
 """
 
 from __future__ import annotations
@@ -13,6 +18,7 @@ import socket
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 
+from quorate.agents.sentinel.observe.datagrams import Stamp
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.lib.system import nftables
 from quorate.lib.system.addresses import is_ipv6
@@ -20,6 +26,8 @@ from quorate.lib.system.addresses import is_ipv6
 TABLE = "quorate_resets"
 LIFETIME = 3
 """Seconds for which a node keeps resetting its clients' connections after a peer's last request to do so."""
+PERIOD = 30.0
+"""Seconds after which the secret changes. A secret is also accepted in the period before and after its own."""
 COMMAND_TIMEOUT = 3.0
 
 
@@ -36,34 +44,42 @@ class ClientResets:
         self._port = port
         self._loaded = ""
 
-    def prepare(self, ports: Mapping[str, Collection[int]], peers: Collection[str], floating: Collection[str]) -> None:
+    def prepare(
+        self, ports: Mapping[str, Collection[int]], peers: Collection[str], floating: Collection[str], stamp: Stamp
+    ) -> None:
         """Load the rules, unless they are loaded. Raises OSError.
 
         Args:
             ports: For each service, the local ports whose connections are reset when the service is withdrawn.
             peers: The controllers' IP addresses.
             floating: The floating addresses, whose clients the local proxy may still lead to other nodes.
+            stamp: This sentinel's current stamp.
         """
-        rules = self._rules(ports, peers, floating) if self._key and peers else ""
+        rules = self._rules(ports, peers, floating, stamp) if self._key and peers else ""
         if rules == self._loaded and (not rules or nftables.snapshot(TABLE)):
             return
+        # Unlike a deletion, a flush keeps the sets' elements, so that a new secret does not interrupt the resets.
+        clear = "flush" if rules and self._loaded else "delete"
         # The rules contain secrets, so they must not be passed to nft on its command line.
-        commands = f"add table inet {TABLE}\ndelete table inet {TABLE}\n{rules}"
+        commands = f"add table inet {TABLE}\n{clear} table inet {TABLE}\n{rules}"
         result = self._cluster.run(["nft", "-f", "-"], COMMAND_TIMEOUT, stdin=commands)
         if result.rc:
             raise OSError(f"nft has refused the table {TABLE} with the exit code {result.rc}")
         self._loaded = rules
 
-    def send(self, sock: socket.socket, node: str, address: str, service: str) -> None:
-        """Make *node* at the IP *address* reset the clients of *service* for LIFETIME."""
+    def send(self, sock: socket.socket, node: str, address: str, service: str, stamp: Stamp) -> None:
+        """Make *node* at the IP *address* reset the clients of *service* for LIFETIME. *stamp* is that node's last."""
         if self._key:
             with suppress(OSError):
-                sock.sendto(self._secret(node, service), (address, self._port))
+                sock.sendto(self._secret(node, service, stamp), (address, self._port))
 
-    def _secret(self, node: str, service: str) -> bytes:
-        return hmac.digest(self._key, f"quorate resets {node} {service}".encode(), "sha256")[:16]
+    def _secret(self, node: str, service: str, stamp: Stamp, periods_later: int = 0) -> bytes:
+        period = int(stamp.time // PERIOD) + periods_later
+        return hmac.digest(self._key, f"quorate resets {node} {service} {stamp.run} {period}".encode(), "sha256")[:16]
 
-    def _rules(self, ports: Mapping[str, Collection[int]], peers: Collection[str], floating: Collection[str]) -> str:
+    def _rules(
+        self, ports: Mapping[str, Collection[int]], peers: Collection[str], floating: Collection[str], stamp: Stamp
+    ) -> str:
         ip = "ip6" if any(map(is_ipv6, peers)) else "ip"
         sources = f"{{ {', '.join(sorted(peers))} }}"
         spared = ", ".join(sorted(address for address in floating if is_ipv6(address) == (ip == "ip6")))
@@ -75,12 +91,13 @@ class ClientResets:
         sets, rules = [], []
         for number, (service, own_ports) in enumerate(sorted(each for each in ports.items() if each[1])):
             name = f"withdrawn_{number}"
-            datagram = (
-                f"{ip} saddr {sources} udp dport {self._port} @th,64,128 0x{self._secret(self._node, service).hex()}"
-            )
             listed = ", ".join(map(str, sorted(own_ports)))
             sets.append(f"set {name} {{ type nf_proto; flags dynamic, timeout; timeout {LIFETIME}s; size 4; }}")
-            rules.append(f"{datagram} update @{name} {{ meta nfproto }} drop")
+            # A peer may have missed the latest reports, or may have one that is newer than these rules.
+            for periods_later in (-1, 0, 1):
+                secret = self._secret(self._node, service, stamp, periods_later)
+                datagram = f"{ip} saddr {sources} udp dport {self._port} @th,64,128 0x{secret.hex()}"
+                rules.append(f"{datagram} update @{name} {{ meta nfproto }} drop")
             rules.append(f"tcp dport {{ {listed} }} meta nfproto @{name} {clients} reject with tcp reset")
         chain = ["chain input {", "type filter hook input priority -10", *rules, "}"]
         return "\n".join([f"table inet {TABLE} {{", *sets, *chain, "}\n"]) if rules else ""

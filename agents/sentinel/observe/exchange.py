@@ -72,6 +72,7 @@ class Exchange:
         self._run = os.urandom(8).hex()
         self._received: dict[str, Received] = {}
         self._echoes: dict[str, Stamp] = {}
+        self._valid_stamps: dict[str, Stamp] = {}
         self.set_peers(peers)
         self.socket = socket.socket(socket.AF_INET6 if is_ipv6(peers[node]) else socket.AF_INET, socket.SOCK_DGRAM)
         try:
@@ -124,6 +125,14 @@ class Exchange:
         oldest = self._clock.monotonic() - max_age
         return {node: received for node, received in self._received.items() if received.at >= oldest}
 
+    def own_stamp(self) -> Stamp:
+        """Return the stamp that a datagram of this node would have now."""
+        return Stamp(self._run, self._clock.monotonic())
+
+    def stamps(self) -> dict[str, Stamp]:
+        """Return this node's own stamp, and that of each peer's last valid datagram, even after :meth:`forget`."""
+        return {**self._valid_stamps, self._node: self.own_stamp()}
+
     def forget(self, node: str) -> None:
         """Drop the last report of *node*."""
         self._received.pop(node, None)
@@ -138,6 +147,7 @@ class Exchange:
             is_valid = is_recent and (previous is None or _is_later(datagram, previous))
         if is_valid:
             self._received[datagram.node] = Received(now, datagram, has_recent_echo=is_recent)
+            self._valid_stamps[datagram.node] = datagram.stamp
         # Echo the stamp of a new peer, which needs it to send a valid datagram. A replayed datagram must not replace
         # the stamp of a working peer.
         if is_valid or previous is None:

@@ -11,7 +11,8 @@ import pytest
 
 from quorate.agents.sentinel.act import bans, client_resets
 from quorate.agents.sentinel.act.bans import Blocker, Blocks
-from quorate.agents.sentinel.act.client_resets import ClientResets
+from quorate.agents.sentinel.act.client_resets import PERIOD, ClientResets
+from quorate.agents.sentinel.observe.datagrams import Stamp
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.lib.system.host import RealHost
 from tests.support.bridged_hosts import BridgedHosts
@@ -22,6 +23,7 @@ from tests.support.waiting import until
 pytestmark = pytest.mark.root
 PORT = 5672
 SENTINEL_PORT = 5404
+STAMP = Stamp("run", 1000.0)
 
 
 class Network(BridgedHosts):
@@ -120,12 +122,12 @@ def test_only_a_peer_with_the_key_makes_a_hung_node_reset_its_clients(
     established = network.connect_to("n2", "n3")
     with network.on("n3"):
         ClientResets(Cluster(), b"key", "n3", SENTINEL_PORT).prepare(
-            {"rabbitmq": [PORT]}, [network.addresses["n1"]], ()
+            {"rabbitmq": [PORT]}, [network.addresses["n1"]], (), STAMP
         )
     with network.on(sender), socket.socket(network.family, socket.SOCK_DGRAM) as sock:
         # The neighbour must be known, or else the datagram would wait behind the next connection.
         assert network.reaches(sender, "n3")
-        ClientResets(Cluster(), key, sender, SENTINEL_PORT).send(sock, "n3", network.addresses["n3"], "rabbitmq")
+        ClientResets(Cluster(), key, sender, SENTINEL_PORT).send(sock, "n3", network.addresses["n3"], "rabbitmq", STAMP)
     established.send(b"keepalive")
     with pytest.raises(ConnectionResetError if resets else TimeoutError):
         established.recv(1)
@@ -140,10 +142,12 @@ def test_broker_learns_that_its_client_was_reset(network: Network) -> None:
     assert network.reaches("n1", "n3")
     with network.on("n3"):
         ClientResets(Cluster(), b"key", "n3", SENTINEL_PORT).prepare(
-            {"rabbitmq": [PORT]}, [network.addresses["n1"]], ()
+            {"rabbitmq": [PORT]}, [network.addresses["n1"]], (), STAMP
         )
     with network.on("n1"), socket.socket(network.family, socket.SOCK_DGRAM) as sock:
-        ClientResets(Cluster(), b"key", "n1", SENTINEL_PORT).send(sock, "n3", network.addresses["n3"], "rabbitmq")
+        ClientResets(Cluster(), b"key", "n1", SENTINEL_PORT).send(
+            sock, "n3", network.addresses["n3"], "rabbitmq", STAMP
+        )
     client.send(b"keepalive")
     with pytest.raises(ConnectionResetError):
         client.recv(1)
@@ -151,3 +155,43 @@ def test_broker_learns_that_its_client_was_reset(network: Network) -> None:
     broker.send(b"call")
     with pytest.raises(ConnectionResetError):
         broker.recv(1)
+
+
+def prepare_n3(network: Network, resets: ClientResets, stamp: Stamp) -> None:
+    with network.on("n3"):
+        resets.prepare({"rabbitmq": [PORT]}, [network.addresses["n1"]], (), stamp)
+
+
+def request_resets(network: Network) -> None:
+    """Send the datagram for STAMP, which is the same each time."""
+    assert network.reaches("n1", "n3")
+    with network.on("n1"), socket.socket(network.family, socket.SOCK_DGRAM) as sock:
+        ClientResets(Cluster(), b"key", "n1", SENTINEL_PORT).send(
+            sock, "n3", network.addresses["n3"], "rabbitmq", STAMP
+        )
+
+
+@pytest.mark.parametrize(
+    ("later", "is_obeyed"),
+    [
+        pytest.param(Stamp("run", STAMP.time - PERIOD), True, id="rules lag behind the reports"),
+        pytest.param(Stamp("run", STAMP.time + PERIOD), True, id="reports were lost"),
+        pytest.param(Stamp("run", STAMP.time + 2 * PERIOD), False, id="replayed"),
+        pytest.param(Stamp("next run", STAMP.time), False, id="replayed after a reboot"),
+    ],
+)
+def test_request_for_resets_expires(network: Network, later: Stamp, is_obeyed: bool) -> None:
+    resets = ClientResets(Cluster(), b"key", "n3", SENTINEL_PORT)
+    prepare_n3(network, resets, STAMP)
+    prepare_n3(network, resets, later)
+    request_resets(network)
+    assert (network.connect_to("n2", "n3") == "refused") == is_obeyed
+
+
+def test_new_secret_does_not_interrupt_the_resets(network: Network, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(client_resets, "LIFETIME", 60)
+    resets = ClientResets(Cluster(), b"key", "n3", SENTINEL_PORT)
+    prepare_n3(network, resets, STAMP)
+    request_resets(network)
+    prepare_n3(network, resets, Stamp("run", STAMP.time + PERIOD))
+    assert network.connect_to("n2", "n3") == "refused"

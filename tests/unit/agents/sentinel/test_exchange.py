@@ -319,3 +319,14 @@ def test_missing_keyfile_is_not_an_empty_key() -> None:
     files.put(COROSYNC_CONF, "totem {\n keyfile: /etc/cluster.key\n}\n")
     with pytest.raises(FileNotFoundError):
         read_key(files)
+
+
+def test_stamp_of_a_silent_peer_is_kept_and_no_replay_replaces_it(pair: Pair) -> None:
+    recorded = pair.datagram(GOOD)
+    pair.n2.send(GOOD)
+    stamp = pair.n2.own_stamp()
+    pair.deliver()
+    pair.clock.sleep(10 * LIFETIME)
+    pair.n1.forget("n2")
+    pair.deliver(recorded)
+    assert pair.n1.stamps() == {"n1": pair.n1.own_stamp(), "n2": stamp}
