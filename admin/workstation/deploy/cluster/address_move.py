@@ -18,6 +18,7 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from ipaddress import ip_address
+from xml.etree import ElementTree
 
 from quorate.admin.workstation.deploy import shell
 from quorate.admin.workstation.deploy.cluster.pacemaker import Pacemaker
@@ -96,7 +97,7 @@ def _holders(pacemaker: Pacemaker, ips: Collection[str]) -> dict[FloatingAddress
         return {}
     wanted = {str(ip_address(ip)) for ip in ips}
     nodes = {instance.resource: instance.node for instance in pacemaker.status().instances if instance.healthy}
-    configured = floating_addresses(pacemaker.cib())
+    configured = floating_addresses(ElementTree.fromstring(pacemaker.run("cibadmin", "--query")))
     return {each: nodes[each.resource] for each in configured if each.ip in wanted and each.resource in nodes}
 
 
