@@ -75,6 +75,7 @@ def test_a_standby_fails_no_request(lab: Lab, tmp_path: Path) -> None:
     under_load(lab, tmp_path, take_out_and_bring_back, APIS, uninterrupted=APIS)
 
 
+@pytest.mark.stage("address")
 @pytest.mark.parametrize("command", [("restart", "haproxy"), ("restart", "--machines")], ids=" ".join)
 def test_the_move_of_a_floating_address_fails_no_request(lab: Lab, tmp_path: Path, command: tuple[str, ...]) -> None:
     holders = [each.node for each in lab.health().instances if each.resource.startswith(("vip-", "alias-n"))]
