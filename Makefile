@@ -177,7 +177,7 @@ packages: ## Install the missing Debian packages for `make test`, with sudo unle
 
 .PHONY: constraints
 constraints: $(VENV)/.installed ## Pin the installed versions of the development environment in constraints.txt
-	$(BIN)/python -m pip freeze --exclude-editable >constraints.txt
+	$(BIN)/python -m tests.constraints >constraints.txt
 
 # .runtime stands for what the quorate command needs, and .installed for that and the development tools.
 $(VENV)/.installed: EXTRAS := [dev]

@@ -45,7 +45,10 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - run: sudo make test-lab RELEASE=${{ matrix.release }}
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+      - run: sudo make test-lab RELEASE=${{ matrix.release }} PYTHON="$(command -v python3)"
       - name: Collect the lab's logs
         if: failure()
         run: |

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib
+import os
 import re
 import shutil
 import sys
@@ -23,6 +24,8 @@ def refuse_proc(event: str, arguments: tuple[object, ...]) -> None:
 
 
 if __name__ == "__main__":
+    # On Linux, this function calls one of the deleted ones.
+    os.process_cpu_count = os.cpu_count
     for module_name, pattern in LINUX_ONLY.items():
         module = importlib.import_module(module_name)
         for name in dir(module):

@@ -189,12 +189,11 @@ def test_unsafe_directory_is_rejected(directory: Path, tmp_path: Path) -> None:
 
 def test_import_loads_no_heavy_modules() -> None:
     code = (
-        "import sys; before = set(sys.modules); import quorate.lib.ocf.watch_records; "
+        "import errno, os, sys; before = set(sys.modules); import quorate.lib.ocf.watch_records; "
         "print(sorted(n for n in set(sys.modules) - before if not n.startswith(('quorate', '_'))))"
     )
     environment = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[4] / ".src")}
     out = subprocess.run(
         [sys.executable, "-S", "-c", code], capture_output=True, text=True, check=True, env=environment
     )
-    # Every agent has already loaded these.
-    assert out.stdout == "['errno', 'genericpath', 'os', 'os.path', 'posixpath', 'stat']\n"
+    assert out.stdout == "[]\n", "every agent has already loaded errno and os, but nothing else"
