@@ -14,6 +14,7 @@ from pathlib import Path
 
 from quorate.lab.guard.container import Container, ProgramSelector, is_exiting, is_stopped, owner, processes
 from quorate.lab.guard.mechanism import Mechanism, Watch, run, undo_with
+from quorate.lib.system import pidfd
 
 
 @dataclass(frozen=True)
@@ -29,9 +30,9 @@ class StopProcesses(Mechanism):
             for pid in sorted(running):
                 with suppress(ProcessLookupError):
                     # A pid can be reused by another process, but a pidfd always refers to the same process.
-                    descriptor = os.pidfd_open(pid)
-                    signal.pidfd_send_signal(descriptor, signal.SIGSTOP)
-                    undo_with(undo, signal.pidfd_send_signal, descriptor, signal.SIGCONT)
+                    descriptor = pidfd.open_process(pid)
+                    pidfd.send_signal(descriptor, signal.SIGSTOP)
+                    undo_with(undo, pidfd.send_signal, descriptor, signal.SIGCONT)
             stopped |= running
 
         def any_is_stopped() -> bool:

@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from quorate.agents.sentinel.decide.state_machine import ProcessKey
+from quorate.lib.system import pidfd
 from quorate.lib.system import process as processes
 from quorate.lib.system.process import PidRecord
 
@@ -41,15 +42,13 @@ class PidWatcher:
         """Watch the process identified by *key*. Return false if it has already exited."""
         if key in self._fds or key in self._polled:
             return True
-        fd = -1
-        if hasattr(os, "pidfd_open"):
-            try:
-                fd = os.pidfd_open(key.pid)
-            except ProcessLookupError:
-                return False
-            except OSError:
-                # Old kernel, seccomp filter or descriptor limit: fall back to polling.
-                fd = -1
+        try:
+            fd = pidfd.open_process(key.pid)
+        except ProcessLookupError:
+            return False
+        except OSError:
+            # Old kernel, seccomp filter or descriptor limit: fall back to polling.
+            fd = -1
         # Verify the identity after opening the pidfd, because the pid may have been reused just before.
         if not self._is_alive(key):
             if fd >= 0:

@@ -12,6 +12,7 @@ import pytest
 
 from quorate.agents.sentinel.decide.state_machine import ProcessKey
 from quorate.agents.sentinel.observe.pid_watch import PidWatcher
+from quorate.lib.system import pidfd
 from quorate.lib.system.host import RealHost
 from quorate.lib.system.process import read_process
 
@@ -98,14 +99,14 @@ def test_a_pid_that_is_reused_while_the_descriptor_is_opened(
     """The pidfd may refer to a new process, so the identity must be checked after opening it."""
     first = child(children)
     second = child(children)
-    pidfd_open = os.pidfd_open
+    open_process = pidfd.open_process
 
     def late(pid: int) -> int:
         children[0].kill()
         children[0].wait()
-        return pidfd_open(second.pid)
+        return open_process(second.pid)
 
-    monkeypatch.setattr(os, "pidfd_open", late)
+    monkeypatch.setattr(pidfd, "open_process", late)
     assert not PidWatcher(HOST, select.poll()).add(first)
 
 
@@ -113,15 +114,12 @@ def _refuse(error: int) -> int:
     raise OSError(error, os.strerror(error))
 
 
-@pytest.mark.parametrize("error", [None, errno.ENOSYS, errno.EPERM, errno.EMFILE])
+@pytest.mark.parametrize("error", [errno.ENOSYS, errno.EPERM, errno.EMFILE])
 def test_polling_is_the_fallback_without_pidfd(
-    error: int | None, children: list[subprocess.Popen[bytes]], monkeypatch: pytest.MonkeyPatch
+    error: int, children: list[subprocess.Popen[bytes]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     poll = select.poll()
-    if error is None:
-        monkeypatch.delattr(os, "pidfd_open")
-    else:
-        monkeypatch.setattr(os, "pidfd_open", lambda pid: _refuse(error))
+    monkeypatch.setattr(pidfd, "open_process", lambda pid: _refuse(error))
     watcher = PidWatcher(HOST, poll)
     key = child(children)
     other = child(children)
