@@ -167,9 +167,8 @@ def _check_origin(read: Op, writes: Mapping[Any, Op], violations: Violations) ->
 
 
 def _written_number(write: Op) -> int:
-    number: int
     _key, number = write.value
-    return number
+    return int(number)
 
 
 def _value(read: Op) -> float:

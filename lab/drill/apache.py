@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
-from os.path import commonprefix
 from posixpath import basename
 
 from quorate.agents import registry
@@ -84,7 +83,10 @@ def with_processes(target: Service, agent: type[Agent], config: Config) -> Servi
     user = users.pop()
     if users or user in _WORKER_ACCOUNTS or not is_plain_name(user):
         user = ""
-    title = commonprefix([_title(config, group) for group in groups])  # noqa: RUF071 (these are not paths)
+    titles = [_title(config, group) for group in groups]
+    title = titles[0]
+    while not all(other.startswith(title) for other in titles):
+        title = title[:-1]
     return replace(whole_server, user=user, argument=title)
 
 

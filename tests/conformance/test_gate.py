@@ -98,7 +98,7 @@ class Repository:
 def repository(tmp_path: Path) -> Repository:
     made = Repository(tmp_path)
     made.write(".gitignore", "build\n.venv\n.hypothesis\n.pytest_cache\n__pycache__\n")
-    made.write("code.py", "")
+    made.write("program.py", "")
     made.write(PAGE, "not run")
     made.write(QUORATE, '#!/bin/sh\necho "$@" >>build/calls\ntest ! -e "build/$2-fails"\n')
     (tmp_path / QUORATE).chmod(0o755)
@@ -154,7 +154,8 @@ def test_an_interrupted_run_resumes_at_its_stage(repository: Repository, number:
 
 
 @pytest.mark.parametrize(
-    ("changed", "repeated"), [("README.md", ""), ("docs/results/x.json", ""), ("code.py", "abcd"), ("new.yaml", "abcd")]
+    ("changed", "repeated"),
+    [("README.md", ""), ("docs/results/x.json", ""), ("program.py", "abcd"), ("new.yaml", "abcd")],
 )
 def test_results_count_only_for_the_same_code(repository: Repository, changed: str, repeated: str) -> None:
     repository.run("all", expected=Verdict.PASSED)
@@ -164,7 +165,9 @@ def test_results_count_only_for_the_same_code(repository: Repository, changed: s
     assert repository.stages_run() == repeated
 
 
-@pytest.mark.parametrize("change", ["chmod +x code.py", "rm code.py", "mv code.py other.py", "ln -s code.py link"])
+@pytest.mark.parametrize(
+    "change", ["chmod +x program.py", "rm program.py", "mv program.py other.py", "ln -s program.py link"]
+)
 def test_the_code_includes_modes_names_and_links(repository: Repository, change: str) -> None:
     before = read_checkout(repository.root)
     repository.sh(change)
@@ -174,7 +177,7 @@ def test_the_code_includes_modes_names_and_links(repository: Repository, change:
 
 
 def test_uncommitted_code_passes_only_once_it_is_committed(repository: Repository) -> None:
-    repository.write("code.py", "changed")
+    repository.write("program.py", "changed")
     assert "uncommitted" in repository.run("all", expected=Verdict.UNKNOWN)
     assert repository.page() == "not run"
     repository.commit()
@@ -183,10 +186,10 @@ def test_uncommitted_code_passes_only_once_it_is_committed(repository: Repositor
 
 
 def test_a_stage_during_which_the_code_changed_does_not_count(repository: Repository) -> None:
-    repository.write("build/b.sh", "echo changed >code.py")
+    repository.write("build/b.sh", "echo changed >program.py")
     assert "the code changed" in repository.run("all", expected=Verdict.UNKNOWN)
     repository.write("build/b.sh", "")
-    repository.write("code.py", "")
+    repository.write("program.py", "")
     repository.run("all", expected=Verdict.PASSED)
     assert repository.stages_run() == "bcd"
 

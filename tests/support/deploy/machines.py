@@ -243,19 +243,21 @@ class Machines:
         # With this token, the nodes keep losing each other.
         return node in self.state.machines and self[node].pacemaker and b"token: 31\n" not in self[node].corosync
 
+    def _held_on(self, node: str) -> tuple[str, ...]:
+        """Return the resources that deploy's hold keeps off *node*."""
+        hold = "configuration/constraints/*[@id='quorate-deploy-hold']"
+        applies = _values(self.state.cib, f"{hold}//expression/@value") in ((), (node,))
+        return _values(self.state.cib, f"{hold}//resource_ref/@id") if applies else ()
+
     def schedule(self) -> None:
         """Start and stop the clones, as Pacemaker would."""
         cib = self.state.cib
         parameters = _parameters(self.state.cib)
-        hold = "configuration/constraints/*[@id='quorate-deploy-hold']"
-        held = _values(cib, f"{hold}//resource_ref/@id")
-        held_on = _values(cib, f"{hold}//expression/@value")
         banned = _values(cib, "configuration/constraints/*[starts-with(@id, 'quorate-restore')]//resource_ref/@id")
         for node, machine in self.state.machines.items():
             wanted = set(parameters) - machine.failed if self.is_online(node) and not machine.standby else set()
             wanted = {name for name in wanted if f"{name}-clone" not in banned}
-            if held_on in ((), (node,)):
-                wanted = {name for name in wanted if f"{name}-clone" not in held}
+            wanted = {name for name in wanted if f"{name}-clone" not in self._held_on(node)}
             for name in machine.processes.keys() - wanted:
                 del machine.processes[name]
                 self.events.append(f"stop {name} {node}")
@@ -309,7 +311,8 @@ class Machines:
                 counts = {"id": name, "fail-count": "3", "migration-threshold": "3"}
                 history.append(E.node(E.resource_history(counts), name=member))
         for name in _parsed(self.state.cib).xpath("configuration/resources/primitive[@type='IPaddr2']/@id"):
-            holder = [E.node(name=member) for member in online if "haproxy" in self[member].processes][:1]
+            proxies = [member for member in online if "haproxy" in self[member].processes]
+            holder = [E.node(name=member) for member in proxies if name not in self._held_on(member)][:1]
             if name not in active_addresses(self.state.cib):
                 holder = []
             resources.append(E.resource(*holder, id=name, role="Started" if holder else "Stopped"))

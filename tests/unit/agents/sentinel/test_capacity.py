@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 import time
 
 import pytest
@@ -22,9 +21,8 @@ PROXY = WatchRecord("proxy", "haproxy", pid=1, start=1, parameters={"config": "/
 def scrape(cache: Capacity, *records: WatchRecord) -> list[Reading | Unmeasured]:
     """Scrape, wait for any reading that this has caused, and scrape again."""
     cache.readings(records)
-    for thread in threading.enumerate():
-        if thread.name == "capacity":
-            thread.join()
+    # threading.enumerate() would miss a thread that is exiting, but is still alive.
+    cache._reader.join()
     return cache.readings(records)
 
 
