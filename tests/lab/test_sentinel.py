@@ -9,6 +9,7 @@ from functools import partial
 
 import pytest
 
+from quorate.agents.sentinel.act.client_resets import TABLE
 from quorate.agents.sentinel.act.reporter import OutcomeKind
 from quorate.agents.sentinel.decide.state_machine import PROCESS_EXITED
 from quorate.cib.canonical.exact import difference
@@ -285,3 +286,14 @@ def test_bridge_partition_does_not_pause_surviving_brokers(ready: Lab) -> None:
     ready.wait_healthy(180)
     for node in ready.nodes:
         assert "quorate:lost" not in ready.exec(node, ["iptables", "-S"]).out
+
+
+@pytest.mark.stage("core")
+def test_each_node_is_prepared_to_reset_its_clients(lab: Lab) -> None:
+    """The offline tests know only the host's nft, and a node's version can refuse the same rules."""
+
+    def unprepared() -> list[str]:
+        listings = {node: lab.exec(node, ["nft", "list", "table", "inet", TABLE], check=False) for node in lab.nodes}
+        return [node for node, listing in listings.items() if "reject with tcp reset" not in listing.out]
+
+    lab.wait_for(unprepared, 30)

@@ -64,7 +64,9 @@ class ClientResets:
         commands = f"add table inet {TABLE}\n{clear} table inet {TABLE}\n{rules}"
         result = self._cluster.run(["nft", "-f", "-"], COMMAND_TIMEOUT, stdin=commands)
         if result.rc:
-            raise OSError(f"nft has refused the table {TABLE} with the exit code {result.rc}")
+            # The further lines quote the rule, with its secret.
+            cause = result.err.partition("\n")[0]
+            raise OSError(f"nft has refused the table {TABLE} with the exit code {result.rc}: {cause}")
         self._loaded = rules
 
     def send(self, sock: socket.socket, node: str, address: str, service: str, stamp: Stamp) -> None:
@@ -92,12 +94,13 @@ class ClientResets:
         for number, (service, own_ports) in enumerate(sorted(each for each in ports.items() if each[1])):
             name = f"withdrawn_{number}"
             listed = ", ".join(map(str, sorted(own_ports)))
-            sets.append(f"set {name} {{ type nf_proto; flags dynamic, timeout; timeout {LIFETIME}s; size 4; }}")
+            # The set is a flag, so any key that all these packets share will do. nft 1.1 refuses `meta nfproto` here.
+            sets.append(f"set {name} {{ type pkt_type; flags dynamic, timeout; timeout {LIFETIME}s; size 4; }}")
             # A peer may have missed the latest reports, or may have one that is newer than these rules.
             for periods_later in (-1, 0, 1):
                 secret = self._secret(self._node, service, stamp, periods_later)
                 datagram = f"{ip} saddr {sources} udp dport {self._port} @th,64,128 0x{secret.hex()}"
-                rules.append(f"{datagram} update @{name} {{ meta nfproto }} drop")
-            rules.append(f"tcp dport {{ {listed} }} meta nfproto @{name} {clients} reject with tcp reset")
+                rules.append(f"{datagram} update @{name} {{ meta pkttype }} drop")
+            rules.append(f"tcp dport {{ {listed} }} meta pkttype @{name} {clients} reject with tcp reset")
         chain = ["chain input {", "type filter hook input priority -10", *rules, "}"]
         return "\n".join([f"table inet {TABLE} {{", *sets, *chain, "}\n"]) if rules else ""
