@@ -85,6 +85,7 @@ class Instances:
         self.view = TrafficView()
         self.checked: Mapping[str, CheckedInstance] = {}
         self.members: Mapping[str, LocalMember] = {}
+        self._last_engines: Mapping[str, Engine] = {}
         self._caches: Mapping[str, int] = {}
         self._host = host
         self._log = log
@@ -173,6 +174,11 @@ class Instances:
         checked = self.checked
         running = (member for name, member in self.members.items() if name in checked and not checked[name].stop_reason)
         return {member.agent.name: member.engine for member in running if member.engine}
+
+    def stopped_engines(self) -> dict[str, Engine]:
+        """Return the last engine of each member that has run on this node, and no longer does."""
+        running = self.engines()
+        return {service: engine for service, engine in self._last_engines.items() if service not in running}
 
     def own_delays(self, now: float) -> dict[Target, float]:
         """Return how late the readiness checks of the members and of the proxy are."""
@@ -307,6 +313,8 @@ class Instances:
     def _after_check(self, instance: CheckedInstance, has_changed: bool) -> None:
         if member := self.members.get(instance.name):
             member.refresh()
+            if member.engine:
+                self._last_engines = {**self._last_engines, member.agent.name: member.engine}
         if has_changed or self._failing_peers:
             self.on_change()
         if instance.tracker.verdict.state == READY:

@@ -228,7 +228,10 @@ class TrafficLoop:
             for report in view.situation.reports.values()
             for penalty in report.penalties
         )
-        plans = dict(planner.for_members(view.situation, present, instances.engines(), expects_answers=expects_answers))
+        engines, stopped = instances.engines(), instances.stopped_engines()
+        plans = dict(
+            planner.for_members(view.situation, present, engines, stopped=stopped, expects_answers=expects_answers)
+        )
         plans.update(planner.for_caches(present, instances.cache_port()))
         plans.update(planner.for_addresses(holders, self._addresses.listeners if expects_answers else ()))
         self._sampler.probes.follow(plans)

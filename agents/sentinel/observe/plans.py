@@ -62,16 +62,19 @@ class Planner:
         addresses: Mapping[str, str],
         engines: Mapping[str, Engine],
         *,
+        stopped: Mapping[str, Engine],
         expects_answers: bool,
     ) -> Iterator[tuple[Target, Plan]]:
         """Yield the plans for the members and the APIs of the peers that have these IP *addresses*.
 
-        *engines* are the engines of the local members. A refused connection is a failure only if *expects_answers* is
-        set.
+        *engines* are the engines of the running local members. The engines of the *stopped* members still send plain
+        requests, because this node's services remain clients of the peers. A refused connection is a failure only if
+        *expects_answers* is set.
         """
         for service, engine in engines.items():
             for request, probe in engine.own_probes().items():
                 yield Target(situation.node, service, request), Plan(key=engine, probe=probe)
+        known = {**stopped, **engines}
         for node, address in addresses.items():
             report = situation.reports.get(node) or situation.silent.get(node)
             has_sentinel = report and not report.is_older_version and (node in situation.reports or report.instances)
@@ -80,14 +83,13 @@ class Planner:
             for service, instance in services.items():
                 is_running = bool(has_sentinel) and node in situation.reports and instance.verdict.state != NOT_READY
                 is_expected = expects_answers and is_running
-                if instance.member and service in engines and node in instance.member.nodes:
+                if instance.member and service in known and node in instance.member.nodes:
                     peer = Peer(node, address, instance.member.test_queue if has_sentinel else "")
-                    for request, probe in engines[service].probes(peer).items():
+                    for request, probe in known[service].probes(peer).items():
                         interval = MEMBER_INTERVALS[request]
-                        plan = Plan(
-                            key=(engines[service], peer), probe=probe, interval=interval, is_expected=is_expected
-                        )
-                        yield Target(node, service, request), plan
+                        plan = Plan(key=(known[service], peer), probe=probe, interval=interval, is_expected=is_expected)
+                        if service in engines or request is Request.PLAIN:
+                            yield Target(node, service, request), plan
                 elif instance.scheme and instance.port:
                     listener = HttpListener(service, (address, instance.port), has_tls=instance.scheme == "https")
                     plan = self._http_plan(listener, is_proxy=False, is_expected=is_expected, is_guess=not has_sentinel)

@@ -162,6 +162,9 @@ class OneProbe(Engine):
         return {Request.PLAIN: peer}
 
 
+PEER = {"n2": "192.0.2.2"}
+
+
 def report(state: str = READY) -> NodeReport:
     database = InstanceReport("galera", ReadinessVerdict(state), member=Member(nodes=("n1", "n2"), since=0.0))
     return NodeReport(
@@ -186,6 +189,17 @@ def test_peer_is_measured_without_its_sentinel_but_only_its_report_makes_a_refus
 ) -> None:
     situation = Situation(now=0.0, node="n1", nodes=("n1", "n2"), reports={"n1": report(), **current}, silent=silent)
     engines = {"galera": OneProbe(nodes=("n1", "n2"))}
-    made = dict(Planner(RealHost(), 1).for_members(situation, {"n2": "192.0.2.2"}, engines, expects_answers=True))
+    made = dict(Planner(RealHost(), 1).for_members(situation, PEER, engines, stopped={}, expects_answers=True))
     assert list(made) == [Target("n2", "galera"), Target("n2", "keystone")][: len(expected)]
     assert [plan.is_expected for plan in made.values()] == expected
+
+
+def test_a_node_without_its_member_still_measures_what_its_services_need_from_the_peers():
+    class TwoProbes(Engine):
+        def probes(self, peer):
+            return dict.fromkeys((Request.PLAIN, Request.CAUSAL_READ), print)
+
+    situation = Situation(now=0.0, node="n1", nodes=("n1", "n2"), reports={"n1": report(), "n2": report()})
+    stopped = {"galera": TwoProbes(nodes=("n1", "n2"))}
+    made = dict(Planner(RealHost(), 1).for_members(situation, PEER, {}, stopped=stopped, expects_answers=True))
+    assert list(made) == [Target("n2", "galera", Request.PLAIN), Target("n2", "keystone")]
