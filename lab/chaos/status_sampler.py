@@ -1,7 +1,7 @@
 """Record what ``quorate status`` says during a run.
 
 Frequent samples take almost half of two slow cores, at a raised priority. So unless a scenario checks the text of the
-status, the status is sampled only while a client keeps failing.
+status, the status is sampled only while a client keeps failing, and ever less often once it shows a problem.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ from quorate.lib.errors import with_notes
 
 _INTERVAL = 3.0
 """Seconds from the end of one sample to the start of the next."""
+_LONGEST_INTERVAL = 24.0
 _POLL_INTERVAL = 0.5
 
 
@@ -56,20 +57,25 @@ class StatusSampler:
             ended.set()
 
     def _run(self, ended: threading.Event) -> None:
+        interval = _INTERVAL
         while not ended.wait(_POLL_INTERVAL):
             now = self.log.now()
             if self.is_continuous or any(keeps_failing(each.ops, now, self.deadline) for each in self.recorders):
-                self._sample()
-                ended.wait(_INTERVAL - _POLL_INTERVAL)
+                is_ok = self._sample()
+                interval = _INTERVAL if is_ok or self.is_continuous else min(2 * interval, _LONGEST_INTERVAL)
+                ended.wait(interval - _POLL_INTERVAL)
+            else:
+                interval = _INTERVAL
 
-    def _sample(self) -> None:
+    def _sample(self) -> bool:
+        """Record one sample, and return whether its verdict is OK."""
         began = self.log.now()
         try:
             # Ignore capacity warnings. A warning about an old backup would look as if the status had noticed the fault.
             report = replace(collect_status(self.cluster.remote), shortages=())
         except Exception as error:
             self.log.mark(history.HARNESS_ERROR, message=f"cannot sample the status: {with_notes(error)}")
-            return
+            return False
         roots = (row for row in report.problems if not row.affected_by)
         self.log.mark(
             history.STATUS,
@@ -80,3 +86,4 @@ class StatusSampler:
             problems=[f"{row.verdict.name}: {row.resource} on {row.node}: {row.cause}" for row in roots],
         )
         self.progress.detail(report.summary)
+        return not report.verdict
