@@ -253,6 +253,8 @@ class RealHost:
         import signal
         import subprocess
 
+        # Popen waits for the child's exec, which can take seconds on an overloaded node.
+        expires = time.monotonic() + timeout
         try:
             process = subprocess.Popen(
                 argv,
@@ -271,7 +273,7 @@ class RealHost:
         except OSError as error:
             return Result(126, "", f"{argv[0]}: {error.strerror}")
         try:
-            out, err = process.communicate(stdin, timeout=timeout)
+            out, err = process.communicate(stdin, timeout=max(0.0, expires - time.monotonic()))
         except subprocess.TimeoutExpired:
             try:
                 os.killpg(process.pid, signal.SIGKILL)
