@@ -15,10 +15,10 @@ rabbitmq:
   raft.wal_max_size_bytes: 67108864
   disk_free_limit.absolute: 200MB
 
-# Few schedulers, without busy-waiting.
+# Few schedulers.
 rabbitmq-env:
-  SERVER_ADDITIONAL_ERL_ARGS: +S 2:2 +sbwt none +sbwtdcpu none +sbwtdio none
-  CTL_ERL_ARGS: +S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none
+  SERVER_ADDITIONAL_ERL_ARGS: +S 2:2
+  CTL_ERL_ARGS: +S 1:1
 
 openstack:
   keystone:

@@ -21,7 +21,7 @@ fencing: none
 services: {rabbitmq: {}, keystone: {}, nova-api: {}}
 frontend: {kind: virtual-ip, addresses: {public: 192.0.2.10}}
 config:
-  rabbitmq-env: {SERVER_ADDITIONAL_ERL_ARGS: +S 1:1 +sbwt none, CTL_ERL_ARGS: +S 1:1 +sbwt none}
+  rabbitmq-env: {SERVER_ADDITIONAL_ERL_ARGS: +S 1:1, CTL_ERL_ARGS: +S 1:1}
 """
 # Stays connected while it lists the queues, because some of them end with their consumer.
 CALL_AND_LIST_QUEUES = """

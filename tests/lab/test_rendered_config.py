@@ -33,7 +33,7 @@ nodes: [{name: n1.example.test, address: "fd00::1", ring1-address: "fd01::1"}]
 fencing: none
 tls: sst
 config:
-  rabbitmq-env: {SERVER_ADDITIONAL_ERL_ARGS: +S 1:1 +sbwt none, CTL_ERL_ARGS: +S 1:1 +sbwt none}
+  rabbitmq-env: {SERVER_ADDITIONAL_ERL_ARGS: +S 1:1, CTL_ERL_ARGS: +S 1:1}
   galera: {wsrep_provider_options: gcache.size=16M}
 """
 PASSWORD = "p@ss:word$x%41&,"

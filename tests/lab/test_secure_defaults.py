@@ -30,7 +30,7 @@ resources: {memcached: {agent: "systemd:memcached", clone: {}}}
 frontend: {kind: virtual-ip, addresses: {public: 192.0.2.10}}
 config:
   haproxy: {maxconn: 240}
-  rabbitmq-env: {SERVER_ADDITIONAL_ERL_ARGS: +S 1:1 +sbwt none, CTL_ERL_ARGS: +S 1:1 +sbwt none}
+  rabbitmq-env: {SERVER_ADDITIONAL_ERL_ARGS: +S 1:1, CTL_ERL_ARGS: +S 1:1}
   galera: {wsrep_provider_options: gcache.size=16M}
 """)
 INSTALL = "sh /root/install.sh"

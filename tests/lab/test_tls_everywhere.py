@@ -37,7 +37,7 @@ services:
   nova-api: {}
   dashboard: {}
 config:
-  rabbitmq-env: {SERVER_ADDITIONAL_ERL_ARGS: +S 1:1 +sbwt none, CTL_ERL_ARGS: +S 1:1 +sbwt none}
+  rabbitmq-env: {SERVER_ADDITIONAL_ERL_ARGS: +S 1:1, CTL_ERL_ARGS: +S 1:1}
   galera: {wsrep_provider_options: gcache.size=16M}
 """
 NDB = """\

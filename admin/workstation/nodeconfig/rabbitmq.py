@@ -38,6 +38,9 @@ _LOGIN = "/etc/quorate/rabbitmq.login"
 _INETRC = "/etc/rabbitmq/erl_inetrc"
 _TLS = "/etc/rabbitmq/quorate-tls"
 _EPMD_SOCKET = "/etc/systemd/system/epmd.socket.d/60-quorate.conf"
+# An idle scheduler would otherwise spin, and take CPU time from the other services. See
+# https://www.rabbitmq.com/docs/runtime#busy-waiting.
+_NO_BUSY_WAITING = "+sbwt none +sbwtdcpu none +sbwtdio none"
 # oslo.messaging gives its streams a maximum age, but RabbitMQ deletes only whole segments, of 500 MB or 256,000 chunks.
 # So make the segments smaller. Unlike the policy key stream-max-segment-size-bytes, this Erlang flag also reaches
 # existing streams, and displaces no other policy. See init() in osiris_log.erl, and update_config() in
@@ -206,7 +209,8 @@ def _environment(site: Site, broker: Deployed, host: Host) -> dict[str, str]:
         # https://www.rabbitmq.com/docs/networking#distribution-ipv6
         flags += " -proto_dist inet6_tcp"
     for name in ("SERVER_ADDITIONAL_ERL_ARGS", "CTL_ERL_ARGS"):
-        variables[name] = f"{flags} {variables.get(name, '')}".strip()
+        # Erlang uses the last of two equal flags, so the operator's come last.
+        variables[name] = f"{flags} {_NO_BUSY_WAITING} {variables.get(name, '')}".strip()
     if site.tls_everywhere:
         # The CLI tools of RabbitMQ 3 would search every plugin's directory for each module of Erlang's TLS. That
         # doubles their CPU time, and on a busy node exceeds the broker's 7 s for the handshake. The shell expands this.

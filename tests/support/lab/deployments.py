@@ -7,7 +7,7 @@ from tests.support.machines import Machines
 THREE = ("n1", "n2", "n3")
 # All nodes see the load and the processors of the one host.
 SHARED_HOST = "cluster: {options: {load-threshold: 9000%}}\nworkers: {default: 1, keystone: 2, nova-api: 2}\n"
-SMALL = "{SERVER_ADDITIONAL_ERL_ARGS: +S 2:2 +sbwt none, CTL_ERL_ARGS: +S 1:1 +sbwt none}"
+SMALL = "{SERVER_ADDITIONAL_ERL_ARGS: +S 2:2, CTL_ERL_ARGS: +S 1:1}"
 
 
 def assert_clean(machines: Machines) -> None:
