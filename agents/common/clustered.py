@@ -94,6 +94,8 @@ class Clustered(Filtered):
     """A daemon that forms a cluster with its peers, and publishes its state as a private node attribute."""
 
     has_data = True
+    # A member that waits for a CPU delays the clients of all members, as when its node starts the other services.
+    nice = -5
 
     def peers(self) -> dict[str, str]:
         """Return ``{node: address}`` for all nodes, including this one. Raises OcfError(ERR_CONFIGURED)."""

@@ -76,6 +76,8 @@ class Haproxy(Filtered):
         Action("meta-data", 5),
     )
     readiness_interval = 1.0
+    # All services of this node reach the database and the brokers through it.
+    nice = -5
 
     def may_run_here(self) -> bool:
         return self.host.files.exists(self.params.text("config"))

@@ -66,6 +66,8 @@ class Memcached(Filtered):
         Action("meta-data", 5),
     )
     filter_parameters = ("port",)
+    # Each request to an API waits for the caches of all nodes.
+    nice = -5
 
     def may_run_here(self) -> bool:
         return self.host.files.exists(self.params.text("config"))

@@ -78,6 +78,8 @@ class RabbitMQ(Clustered):
     helpers = ("epmd",)
     filter_parameters = ("distribution_port", "user")
     # The CLI tools need epmd during a stop, but Debian's unit is ordered only after epmd.socket.
+    # Stay behind the database, because a broker needs many seconds of CPU time to boot.
+    nice = -2
     unit_override = UnitOverride(
         after="epmd.service",
         refused_variables=(

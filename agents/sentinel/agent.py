@@ -166,6 +166,8 @@ class Sentinel(Filtered):
     # Restarts are cheap, so allow many. A daemon that keeps crashing is retried after a minute.
     meta = (("failure-timeout", "60s"), ("migration-threshold", "10"))
     watched = False
+    # The servers that it measures have this priority, and must not keep it from a CPU.
+    nice = -5
     unit_override = UnitOverride()
     filter_parameters = ("readiness_port",)
 

@@ -54,6 +54,8 @@ class Daemon(Agent):
 
     # If None, the systemd unit runs its own command, and command() serves direct supervision only.
     unit_override: UnitOverride | None = None
+    # The nice value of the systemd unit. Values below -5 can starve Pacemaker's daemons and the APIs on a busy node.
+    nice = 0
     # Whether the service has a data directory, by which servers_on_data() can recognise its processes.
     has_data = False
     # Names of helper processes that outlive the service by design, such as epmd. They do not count as a running
@@ -96,6 +98,7 @@ class Daemon(Agent):
             user=self.service_user(),
             unit=self.unit_name(),
             unit_override=self.unit_override,
+            nice=self.nice,
             helpers=self.helpers,
             wrappers=self.wrappers,
             servers_on_data=self.servers_on_data,

@@ -49,6 +49,7 @@ class Processes:
         user: str,
         unit: str,
         unit_override: UnitOverride | None,
+        nice: int,
         helpers: tuple[str, ...],
         wrappers: tuple[str, ...],
         servers_on_data: Callable[[], list[Process]],
@@ -61,6 +62,7 @@ class Processes:
         self.unit_override = unit_override
         self.helpers = helpers
         self._params = params
+        self._nice = nice
         self._wrappers = wrappers
         self._servers_on_data = servers_on_data
         self._supervisor: Supervisor | None = None
@@ -73,7 +75,13 @@ class Processes:
             from quorate.lib.ocf.supervisors import selection
 
             self._supervisor = selection.create(
-                self.context, self._params, unit=self.unit, override=self.unit_override, user=self.user, log_dir=LOG_DIR
+                self.context,
+                self._params,
+                unit=self.unit,
+                override=self.unit_override,
+                user=self.user,
+                nice=self._nice,
+                log_dir=LOG_DIR,
             )
         return self._supervisor
 

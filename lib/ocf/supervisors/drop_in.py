@@ -50,10 +50,14 @@ def service_settings(files: Iterable[str]) -> dict[str, str]:
     return settings
 
 
-def render(override: UnitOverride | None, settings: dict[str, str], user: str, command_path: str) -> str:
-    """Return the drop-in for a unit with its own *settings*. With *override*, it runs the command file as *user*."""
+def render(override: UnitOverride | None, settings: dict[str, str], user: str, command_path: str, nice: int) -> str:
+    """Return the drop-in for a unit with its own *settings*. With *override*, it runs the command file as *user*.
+
+    The unit gets the value *nice*, unless it has one of its own.
+    """
+    common = COMMON + (f"Nice={nice}\n" if nice and "Nice" not in settings else "")
     if override is None:
-        return COMMON
+        return common
     lines = [
         f"EnvironmentFile=-{command_path}",
         # The prefix '+' runs this command as root. Its change to the command file takes effect, because systemd reads
@@ -71,7 +75,7 @@ def render(override: UnitOverride | None, settings: dict[str, str], user: str, c
         lines += [f"User={user}", "Group="]
     if override.after:
         lines += ["", "[Unit]", f"After={override.after}"]
-    return COMMON + "\n".join(lines) + "\n"
+    return common + "\n".join(lines) + "\n"
 
 
 def command_file(command: Command, override: UnitOverride, instance: str, agent: Process) -> str:

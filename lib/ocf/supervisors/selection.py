@@ -33,11 +33,18 @@ def validate(host: Host, params: Params, unit: str) -> None:
 
 
 def create(
-    context: ActionContext, params: Params, *, unit: str, override: UnitOverride | None, user: str, log_dir: str
+    context: ActionContext,
+    params: Params,
+    *,
+    unit: str,
+    override: UnitOverride | None,
+    user: str,
+    nice: int,
+    log_dir: str,
 ) -> Supervisor:
     """Return a SystemdSupervisor, which describes the arguments, or a DirectSupervisor that writes to *log_dir*."""
     if not uses_systemd(context.host, params, unit):
         return DirectSupervisor(context, f"{log_dir}/{context.instance}.out")
     from quorate.lib.ocf.supervisors.systemd import SystemdSupervisor
 
-    return SystemdSupervisor(context, unit, override=override, user=user)
+    return SystemdSupervisor(context, unit, override=override, user=user, nice=nice)

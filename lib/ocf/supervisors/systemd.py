@@ -35,7 +35,7 @@ COMMAND_FILE = StateFile(
 )
 DROP_IN = ServiceFile(
     f"{RUNTIME_UNIT_DIR}/{{unit}}.d/{drop_in.NAME}",
-    purpose="Disables the unit's own restarts, and makes it read the command file.",
+    purpose="Disables the unit's own restarts, sets its CPU priority, and makes it read the command file.",
     lifetime="Until a reboot, or until Apache runs only for applications that are not resources.",
     if_lost="The next probe or start installs it again.",
 )
@@ -49,14 +49,18 @@ class SystemdSupervisor(Supervisor):
         unit: A valid service name.
         override: If given, the unit runs the agent's command as *user* instead of its own.
         user: The account of the service.
+        nice: The nice value of a unit that sets none.
     """
 
-    def __init__(self, context: ActionContext, unit: str, *, override: UnitOverride | None, user: str) -> None:
+    def __init__(
+        self, context: ActionContext, unit: str, *, override: UnitOverride | None, user: str, nice: int
+    ) -> None:
         self._context = context
         self._host = context.host
         self._unit = Unit(context.host, unit)
         self._override = override
         self._user = user
+        self._nice = nice
         self._command_path = COMMAND_FILE.path(unit=self._unit.name)
         # The unit's properties, as of the last _refresh().
         self._state = dict.fromkeys(STATE, "")
@@ -152,7 +156,7 @@ class SystemdSupervisor(Supervisor):
         loaded = [unit["FragmentPath"], *unit["DropInPaths"].split()]
         own_files = (loaded_path for loaded_path in loaded if loaded_path != path and files.size(loaded_path))
         settings = drop_in.service_settings(files.read(file).decode("utf-8", "replace") for file in own_files)
-        content = drop_in.render(self._override, settings, self._user, self._command_path).encode()
+        content = drop_in.render(self._override, settings, self._user, self._command_path, self._nice).encode()
         if path not in loaded or not files.exists(path) or files.read(path) != content:
             files.make_dir(path.rpartition("/")[0], 0o755)
             files.write(path, content, 0o644)

@@ -39,7 +39,14 @@ def test_last_setting_wins_and_continuation_lines_are_joined() -> None:
 
 def test_account_is_replaced_only_if_it_differs() -> None:
     def settings(user: str) -> dict[str, str]:
-        return drop_in.service_settings([drop_in.render(UnitOverride(), {"User": "mysql"}, user, "/run/command")])
+        return drop_in.service_settings([drop_in.render(UnitOverride(), {"User": "mysql"}, user, "/run/command", 0)])
 
     assert "Group" not in settings("mysql")
     assert settings("other")["User"] == "other"
+
+
+@pytest.mark.parametrize("override", [None, UnitOverride(after="epmd.socket")])
+@pytest.mark.parametrize(("own", "nice", "expected"), [({}, -10, "-10"), ({"Nice": "5"}, -10, None), ({}, 0, None)])
+def test_the_priority_is_set_unless_the_operator_has_chosen_one(override, own, nice, expected):
+    text = drop_in.render(override, own, "root", "/run/command", nice)
+    assert drop_in.service_settings([text]).get("Nice") == expected
