@@ -165,3 +165,11 @@ ALL = Membership("", ["a", "b", "c"])
 )
 def test_only_the_smaller_side_of_a_split_is_named(views: dict[str, Membership], expected: list[str]) -> None:
     assert sorted(separated(views)) == expected
+
+
+@pytest.mark.parametrize("own", [{}, {"n1": "uuid1", "n2": "uuid2", "n3": "uuid3"}], ids=["names", "identities"])
+def test_a_member_that_has_not_answered_counts_for_the_side_that_lists_it(own):
+    def view(node, *members):
+        return Membership("cluster", [own.get(member, member) for member in members], own.get(node, ""))
+
+    assert separated({"n1": view("n1", "n1"), "n3": view("n3", "n2", "n3")}) == {"n1": ["n3"]}
