@@ -63,7 +63,7 @@ def under_load(
 
 @contextmanager
 def keep_alive_clients(lab: Lab) -> Iterator[None]:
-    """Ask Keystone through each floating address, and reconnect only when told to. No request may fail."""
+    """Ask Keystone through each floating address, and reconnect only after `Connection: close`. No request may fail."""
     done = threading.Event()
 
     def ask(address: str) -> None:
