@@ -60,6 +60,8 @@ LOGIN_SHARE = 0.1
 SYNC_TIMEOUT = 5.0
 # Seconds for the SST scripts to exit.
 HELPER_TIMEOUT = 5.0
+# Seconds for each peer that leaves the primary component before this node.
+TURN_TIMEOUT = 5.0
 # How many lines at the end of the error log are searched for the cause of a failed state transfer.
 LOG_LINES = 500
 # Seconds that a joining server may take to exit after it has given up the join.
@@ -358,6 +360,23 @@ class Galera(Clustered):
                 # The hung joiner ignores SIGTERM, and has no data to flush.
                 self.host.kill(main.pid, SIGKILL)
             record_failure(self.store(), self.host.files.tail(self.params.text("log"), LOG_LINES))
+
+    def terminate(self, deadline: Deadline) -> None:
+        self.processes.best_effort("waiting for the peers to stop", self._await_turn, share=0.3)
+        super().terminate(deadline)
+
+    def _await_turn(self) -> None:
+        """Wait until the peers that stop in the same transition, and have a lower name, have left the component.
+
+        If two members leave within one change of the view, the remaining member can lose the primary component.
+        """
+        context = self.context
+        earlier = {node for node in context.stopping if node < context.node and context.action == "stop"}
+        if not earlier or set(context.active) <= set(context.stopping) or not self.processes.main():
+            return
+        for _ in self.deadline.within(TURN_TIMEOUT * len(earlier)).polls(0.1):
+            if len(self.datadir().members()) <= len(set(context.active) - earlier):
+                return
 
     def end_transfers(self, deadline: Deadline) -> None:
         from quorate.agents.galera.transfer import end_helpers

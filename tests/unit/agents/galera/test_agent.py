@@ -12,9 +12,10 @@ from quorate.agents.common.recovery import read_reports
 from quorate.agents.galera.agent import Galera
 from quorate.agents.galera.state import NO_UUID, WAIT, GaleraState
 from quorate.agents.openstack.dashboard import Dashboard
+from quorate.lib.ocf import dispatch
 from quorate.lib.ocf.params import Params
 from quorate.lib.ocf.watch_records import WatchRecord
-from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, SUCCESS
+from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
 from tests.support.calling import context, run_action
@@ -236,6 +237,24 @@ def test_stop_clears_the_state_before_signalling_and_works_without_attrd(cluster
     assert published[0] is None
     node.host.attributes.unavailable = True
     assert node.act("stop", peers="garbage") == (SUCCESS, "")
+
+
+@pytest.mark.parametrize(
+    ("stopping", "peer_leaves_after", "waited"),
+    [("n0 n1", 2, 2), ("n0 n1", 99, 5), ("n1 n2", 99, 0), ("n0 n1 n2", 99, 0), ("n1", 99, 0)],
+    ids=["second", "the first hangs", "first", "all stop", "alone"],
+)
+def test_members_that_stop_together_leave_in_turn(cluster, stopping, peer_leaves_after, waited):
+    node = started(cluster)
+    view = "/var/lib/mysql/gvwstate.dat"
+    node.host.files.put(view, gvwstate(U, A, B))
+    cluster.clock.at(peer_leaves_after, lambda: node.host.files.put(view, gvwstate(U, B)))
+    meta = {"on_node": "n1", "timeout": "120000", "notify_active_uname": "n0 n1 n2 ", "notify_stop_uname": stopping}
+    environment = {f"{dispatch.META}{name}": value for name, value in meta.items()}
+    began = cluster.clock.now
+    assert dispatch.call(Galera, "stop", {"OCF_RESOURCE_INSTANCE": "galera", **environment}, node.host) == (SUCCESS, "")
+    assert waited <= cluster.clock.now - began < waited + 1
+    assert node.act("monitor")[0] == NOT_RUNNING
 
 
 def test_monitor_result_for_each_wsrep_status(cluster: FakeCluster) -> None:
