@@ -148,9 +148,9 @@ PARAMETERS = (
         shortdesc="Run the agent's Erlang code in the broker",
         longdesc="The agent runs its own Erlang code in the broker. That code keeps a RabbitMQ 3 broker in the "
         "minority from confirming messages that are then lost, shortens the boot, unblocks mirror synchronisation, "
-        "checks and corrects the log references of quorum queues, keeps reconnecting clients from starving a failover, "
-        "and cancels orphaned consumers. With 'false', the agent uses only RabbitMQ's documented commands, and none of "
-        "this is done. Changing it restarts the brokers.",
+        "flushes new queues to disk, checks and corrects the log references of quorum queues, keeps reconnecting "
+        "clients from starving a failover, and cancels orphaned consumers. With 'false', the agent uses only "
+        "RabbitMQ's documented commands, and none of this is done. Changing it restarts the brokers.",
     ),
     disconnection_timeout_parameter(
         "pause_timeout",

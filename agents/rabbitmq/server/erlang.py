@@ -29,7 +29,7 @@ def boot_flags() -> str:
     """Return the value of ERL_AFLAGS that makes a booting broker run ``scripts/inject.erl``."""
     # An upgrade keeps this directory until the node reboots: see admin/installer/snapshots.py.
     directory = os.path.join(os.path.dirname(__file__), "scripts")
-    expression = call("inject", f'"{directory}"', function("preload"))
+    expression = call("inject", f'"{directory}"', function("preload"), function("sync_log"))
     return f"-eval '{expression}'"
 
 

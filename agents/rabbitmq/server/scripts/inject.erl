@@ -1,16 +1,17 @@
-%% Load the agent's code into the broker's VM before RabbitMQ boots. Directory has the source files, and Preload is the
-%% function of preload.erl. A failure does not stop the boot, because it would stop all brokers alike. It is logged,
-%% and kept for check_injection.erl.
+%% Load the agent's code into the broker's VM before RabbitMQ boots. Directory has the source files. Preload and SyncLog
+%% are the functions of preload.erl and sync_log.erl. A failure does not stop the boot, because it would stop all
+%% brokers alike. It is logged, and kept for check_injection.erl.
 %%
-%% This and preload.erl are passed inside single quotes, so they must not contain any.
+%% This and those two files are passed inside single quotes, so they must not contain any.
 -module(inject).
--export([run/2]).
+-export([run/3]).
 
-run(Directory, Preload) ->
+run(Directory, Preload, SyncLog) ->
   % The short-lived child VMs of the broker must not run this too.
   os:unsetenv("ERL_AFLAGS"),
   Load = fun
     (preload) -> Preload();
+    (sync_log) -> SyncLog();
     (Module) ->
       File = filename:join(Directory, Module),
       case compile:noenv_file(File, [binary, return_errors]) of
@@ -25,7 +26,7 @@ run(Directory, Preload) ->
   end,
   % Where RabbitMQ has no mirroring, OpenStack uses no classic queues, and needs no workaround for them.
   HasMirroring = code:which(rabbit_mirror_queue_master) =/= non_existing,
-  Parts = [preload | [Module || HasMirroring, Module <- [quorate_failover, quorate_minority_guard]]],
+  Parts = [preload, sync_log | [Module || HasMirroring, Module <- [quorate_failover, quorate_minority_guard]]],
   Errors = lists:join("; ", lists:flatmap(Attempt, Parts)),
   persistent_term:put(quorate_load_errors, Errors),
   % The log file is not open yet.
