@@ -366,16 +366,20 @@ class Galera(Clustered):
         super().terminate(deadline)
 
     def _await_turn(self) -> None:
-        """Wait until the peers that stop in the same transition, and have a lower name, have left the component.
+        """Wait until the peers that are also stopping, and have a lower name, have left the component.
 
         If two members leave within one change of the view, the remaining member can lose the primary component.
         """
-        context = self.context
-        earlier = {node for node in context.stopping if node < context.node and context.action == "stop"}
-        if not earlier or set(context.active) <= set(context.stopping) or not self.processes.main():
+        if self.context.action != "stop" or not self.processes.main():
             return
-        for _ in self.deadline.within(TURN_TIMEOUT * len(earlier)).polls(0.1):
-            if len(self.datadir().members()) <= len(set(context.active) - earlier):
+        store = self.store()
+        states = store.published()
+        if not any(state.startswith(RUN) for node, state in states.items() if node != self.node()):
+            return
+        # A stop begins by clearing the node's state.
+        earlier = [node for node in store.peers() if node < self.node() and node not in states]
+        for _ in self.deadline.within(TURN_TIMEOUT * len(earlier)).polls(0.2):
+            if not any(map(store.group_port_accepts, earlier)):
                 return
 
     def end_transfers(self, deadline: Deadline) -> None:

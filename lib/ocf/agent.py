@@ -26,15 +26,12 @@ class ActionContext:
         recurring: A monitor with a non-zero interval. A manual monitor is neither this nor a probe.
         node: The local node name, or "" if the caller did not provide it.
         node_id: The id of that node in the CIB, or "".
-        active, stopping: The nodes on which a clone with ``notify=true`` runs, and those on which Pacemaker now stops
-            it.
         advice: The fix for each problem that :meth:`advise` has reported.
         unmanaged: Why :meth:`Agent.may_change` has refused a change, "" if it has not, or None before it reads the CIB.
     """
 
     __slots__ = (
         "action",
-        "active",
         "advice",
         "deadline",
         "depth",
@@ -46,7 +43,6 @@ class ActionContext:
         "node_id",
         "probe",
         "recurring",
-        "stopping",
         "timeout",
         "unmanaged",
     )
@@ -65,8 +61,6 @@ class ActionContext:
         recurring: bool = False,
         node: str = "",
         node_id: str = "",
-        active: tuple[str, ...] = (),
-        stopping: tuple[str, ...] = (),
     ) -> None:
         self.host = host
         self.log = log
@@ -80,8 +74,6 @@ class ActionContext:
         self.recurring = recurring
         self.node = node
         self.node_id = node_id
-        self.active = active
-        self.stopping = stopping
         self.advice: dict[str, str] = {}
         self.unmanaged: str | None = None
 

@@ -103,8 +103,6 @@ def context_from(agent: type[Agent], action: str, environ: dict[str, str], host:
         recurring=action == "monitor" and interval not in ("", "0"),
         node=node if is_valid_name(node) else "",
         node_id=environ.get(f"{META}on_node_uuid", ""),
-        active=tuple(environ.get(f"{META}notify_active_uname", "").split()),
-        stopping=tuple(environ.get(f"{META}notify_stop_uname", "").split()),
     )
 
 

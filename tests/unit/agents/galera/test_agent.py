@@ -12,7 +12,6 @@ from quorate.agents.common.recovery import read_reports
 from quorate.agents.galera.agent import Galera
 from quorate.agents.galera.state import NO_UUID, WAIT, GaleraState
 from quorate.agents.openstack.dashboard import Dashboard
-from quorate.lib.ocf import dispatch
 from quorate.lib.ocf.params import Params
 from quorate.lib.ocf.watch_records import WatchRecord
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS
@@ -240,19 +239,23 @@ def test_stop_clears_the_state_before_signalling_and_works_without_attrd(cluster
 
 
 @pytest.mark.parametrize(
-    ("stopping", "peer_leaves_after", "waited"),
-    [("n0 n1", 2, 2), ("n0 n1", 99, 5), ("n1 n2", 99, 0), ("n0 n1 n2", 99, 0), ("n1", 99, 0)],
+    ("name", "running", "peer_leaves_after", "waited"),
+    [("n2", ["n3"], 2, 2), ("n2", ["n3"], 99, 5), ("n1", ["n3"], 99, 0), ("n2", [], 99, 0), ("n3", NAMES[:2], 99, 0)],
     ids=["second", "the first hangs", "first", "all stop", "alone"],
 )
-def test_members_that_stop_together_leave_in_turn(cluster, stopping, peer_leaves_after, waited):
-    node = started(cluster)
-    view = "/var/lib/mysql/gvwstate.dat"
-    node.host.files.put(view, gvwstate(U, A, B))
-    cluster.clock.at(peer_leaves_after, lambda: node.host.files.put(view, gvwstate(U, B)))
-    meta = {"on_node": "n1", "timeout": "120000", "notify_active_uname": "n0 n1 n2 ", "notify_stop_uname": stopping}
-    environment = {f"{dispatch.META}{name}": value for name, value in meta.items()}
+def test_members_that_stop_together_leave_in_turn(cluster, name, running, peer_leaves_after, waited):
+    node = GaleraNode(cluster, name)
+    node.grastate(12, 0)
+    for peer in set(NAMES) - {name}:
+        cluster.write(peer, "quorate-galera", GaleraState(WAIT, U, 11).encode())
+    assert node.act("start") == (SUCCESS, "")
+    for number, peer in enumerate(NAMES, 1):
+        node.host.serve((f"10.0.0.{number}", 4567))
+        if peer != name:
+            cluster.write(peer, "quorate-galera", f"run:{U}" if peer in running else None)
+    cluster.clock.at(peer_leaves_after, lambda: node.host.sockets.pop(("10.0.0.1", 4567)))
     began = cluster.clock.now
-    assert dispatch.call(Galera, "stop", {"OCF_RESOURCE_INSTANCE": "galera", **environment}, node.host) == (SUCCESS, "")
+    assert node.act("stop", timeout=120) == (SUCCESS, "")
     assert waited <= cluster.clock.now - began < waited + 1
     assert node.act("monitor")[0] == NOT_RUNNING
 
