@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from dataclasses import replace
 
 from quorate.agents.common.clustered import Clustered
 from quorate.agents.common.engine import Confirmation, Engine
 from quorate.agents.sentinel.background import Tasks
 from quorate.agents.sentinel.decide.reports import NEVER, Member
+from quorate.agents.sentinel.decide.rule import CUT_OFF_AFTER
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import OcfError
 from quorate.lib.system.deadline import Deadline
@@ -37,6 +39,7 @@ class LocalMember:
         self._test_queue = ""
         self._confirmation: tuple[float, Confirmation | None] = (NEVER, None)
         self._confirm_at = NEVER
+        self._last_task = (NEVER, "")
 
     def refresh(self) -> None:
         """Load the agent's engine, and read the name of the test queue.
@@ -78,10 +81,17 @@ class LocalMember:
         asked_at = time.monotonic()
         self.agent.deadline = Deadline(time, CONFIRMATION_LIFETIME)
         try:
-            self._confirmation = (asked_at, self.engine.confirm(self.agent.deadline))
+            self._confirmation = (asked_at, self._with_last_task(self.engine.confirm(self.agent.deadline), asked_at))
         except (HealthCheckError, OcfError):
             self._confirmation = (NEVER, None)
         finally:
             # After a slow answer, pause for as long as the answer took, so that the queries do not overload the server.
             self._confirm_at = asked_at + max(CONFIRMATION_INTERVAL, 2 * (time.monotonic() - asked_at))
         self._on_change()
+
+    def _with_last_task(self, confirmation: Confirmation, now: float) -> Confirmation:
+        """Keep reporting a task that has just ended, because the member needs a moment to catch up with its peers."""
+        if confirmation.task:
+            self._last_task = (now, confirmation.task)
+        seen_at, task = self._last_task
+        return replace(confirmation, task=task) if now - seen_at <= CUT_OFF_AFTER else confirmation
