@@ -90,7 +90,8 @@ class PullCable(Mechanism):
 class DropPackets(Mechanism):
     """Drop a *share* of the frames that fit one of the nftables expressions *matches*.
 
-    An empty expression matches all frames.
+    An empty expression matches all frames. The fault has an effect once it has dropped a frame, or at once if the node
+    *may_be_silent*.
     """
 
     address: str
@@ -98,6 +99,7 @@ class DropPackets(Mechanism):
     share: float = 1.0
     inbound: bool = True
     outbound: bool = True
+    may_be_silent: bool = False
     survives_reboot = True
 
     def unavailable_reason(self, container: Container) -> str:
@@ -117,7 +119,7 @@ class DropPackets(Mechanism):
         attach()
         undo_with(undo, run, "nft", f"delete table {table}")
         return Watch(
-            has_effect=lambda: "packets 0 " not in run("nft", f"list counter {table} dropped"),
+            has_effect=lambda: "packets 0 " not in run("nft", f"list counter {table} dropped") or self.may_be_silent,
             remains=lambda: f"table {table}" in run("nft", "list tables").splitlines(),
             renew=attach,
         )

@@ -81,12 +81,16 @@ def _effect(network: FaultNetwork, name: str, clause: str, mechanism: Callable[[
 
 @dataclass(frozen=True)
 class Traffic:
-    """The packets on *network* that fit one of the nftables expressions *matches*."""
+    """The packets on *network* that fit one of the nftables expressions *matches*.
+
+    If the traffic *is_optional*, a healthy cluster may have none of it.
+    """
 
     title: str
     matches: tuple[str, ...]
     network: FaultNetwork = FaultNetwork.SERVICE
     includes_corosync: bool = False
+    is_optional: bool = False
 
 
 def _ports(protocol: str, *ports: int) -> tuple[str, ...]:
@@ -115,17 +119,24 @@ TRAFFIC = {
     "public-dashboard": Traffic("dashboard packets on the public network", _ports("tcp", 80, 443), FaultNetwork.PUBLIC),
     "totem": Traffic("packets on Corosync's first link", _ports("udp", _TOTEM_PORT), includes_corosync=True),
     "votes": Traffic("packets between the sentinels", _ports("udp", 5404)),
-    "pings": Traffic("pings", ("icmp type echo-request",)),
+    "pings": Traffic("pings", ("icmp type echo-request",), is_optional=True),
     "new-connections": Traffic("requests for a new connection", ("tcp flags & (syn | ack) == syn",)),
 }
 
 
-def _drop_packets(matches: tuple[str, ...], direction: str, link: NodeLink, percent: float) -> DropPackets:
-    return DropPackets(link.address, matches, percent / 100, inbound=direction != "-out", outbound=direction != "-in")
+def _drop_packets(traffic: Traffic, direction: str, link: NodeLink, percent: float) -> DropPackets:
+    return DropPackets(
+        link.address,
+        traffic.matches,
+        percent / 100,
+        inbound=direction != "-out",
+        outbound=direction != "-in",
+        may_be_silent=traffic.is_optional,
+    )
 
 
 def _drop_large_packets(direction: str, link: NodeLink, size: float) -> DropPackets:
-    return _drop_packets((f"ip length > {size:.0f}",), direction, link, 100)
+    return _drop_packets(Traffic("large packets", (f"ip length > {size:.0f}",)), direction, link, 100)
 
 
 def _drops(name: str, traffic: Traffic) -> Iterator[Effect]:
@@ -134,7 +145,7 @@ def _drops(name: str, traffic: Traffic) -> Iterator[Effect]:
             traffic.network,
             f"{EffectAction.DROP}-{name}{direction}",
             f"{{severity:g}} % of the {adjective}{traffic.title} are dropped",
-            partial(_drop_packets, traffic.matches, direction),
+            partial(_drop_packets, traffic, direction),
         )
         links = effect.disturbs_corosync if traffic.includes_corosync else frozenset()
         needs_clients = traffic.network == FaultNetwork.PUBLIC
