@@ -8,14 +8,20 @@
 -export([run/0]).
 
 run() ->
+  Flush = fun() ->
+    % disk_log:sync/1 would block the log, and with it the transactions of all brokers, for as long as this disk stalls.
+    % A read only makes the log write its buffer to the file.
+    disk_log:chunk(latest_log, start, 1),
+    {ok, File} = file:open(filename:join(mnesia:system_info(directory), "LATEST.LOG"), [read, raw]),
+    try file:datasync(File) after file:close(File) end
+  end,
   Loop = fun Again(Flushed) ->
     timer:sleep(100),
     % Mnesia does not run before the boot, in a paused broker, or with Khepri.
     Again(try
       yes = mnesia:system_info(is_running),
       Writes = mnesia:system_info(transaction_log_writes),
-      % mnesia:sync_log/0 would block the process that handles lost peers.
-      ok = if Writes =:= Flushed -> ok; true -> disk_log:sync(latest_log) end,
+      ok = if Writes =:= Flushed -> ok; true -> Flush() end,
       Writes
     catch _:_ -> none
     end)
