@@ -60,8 +60,8 @@ LOGIN_SHARE = 0.1
 SYNC_TIMEOUT = 5.0
 # Seconds for the SST scripts to exit.
 HELPER_TIMEOUT = 5.0
-# Seconds for each peer that leaves the primary component before this node.
-TURN_TIMEOUT = 5.0
+# Seconds for each peer that leaves the primary component before this node. That peer first drains its connections.
+TURN_TIMEOUT = 12.0
 # How many lines at the end of the error log are searched for the cause of a failed state transfer.
 LOG_LINES = 500
 # Seconds that a joining server may take to exit after it has given up the join.
@@ -381,6 +381,7 @@ class Galera(Clustered):
         for _ in self.deadline.within(TURN_TIMEOUT * len(earlier)).polls(0.2):
             if not any(map(store.group_port_accepts, earlier)):
                 return
+        self.log.warning(f"stop: continuing although the server on {' or '.join(earlier)} has not stopped yet")
 
     def end_transfers(self, deadline: Deadline) -> None:
         from quorate.agents.galera.transfer import end_helpers

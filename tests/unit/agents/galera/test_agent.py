@@ -240,7 +240,7 @@ def test_stop_clears_the_state_before_signalling_and_works_without_attrd(cluster
 
 @pytest.mark.parametrize(
     ("name", "running", "peer_leaves_after", "waited"),
-    [("n2", ["n3"], 2, 2), ("n2", ["n3"], 99, 5), ("n1", ["n3"], 99, 0), ("n2", [], 99, 0), ("n3", NAMES[:2], 99, 0)],
+    [("n2", ["n3"], 2, 2), ("n2", ["n3"], 99, 12), ("n1", ["n3"], 99, 0), ("n2", [], 99, 0), ("n3", NAMES[:2], 99, 0)],
     ids=["second", "the first hangs", "first", "all stop", "alone"],
 )
 def test_members_that_stop_together_leave_in_turn(cluster, name, running, peer_leaves_after, waited):
