@@ -39,7 +39,8 @@ class LocalMember:
         self._test_queue = ""
         self._confirmation: tuple[float, Confirmation | None] = (NEVER, None)
         self._confirm_at = NEVER
-        self._last_task = (NEVER, "")
+        self._task = ""
+        self._task_seen_at = self._excused_until = NEVER
 
     def refresh(self) -> None:
         """Load the agent's engine, and read the name of the test queue.
@@ -92,6 +93,9 @@ class LocalMember:
     def _with_last_task(self, confirmation: Confirmation, now: float) -> Confirmation:
         """Keep reporting a task that has just ended, because the member needs a moment to catch up with its peers."""
         if confirmation.task:
-            self._last_task = (now, confirmation.task)
-        seen_at, task = self._last_task
-        return replace(confirmation, task=task) if now - seen_at <= CUT_OFF_AFTER else confirmation
+            self._task, self._task_seen_at = confirmation.task, now
+            return confirmation
+        # Count from the first answer without the task, because a slow member is asked less often.
+        if now - self._task_seen_at <= 2 * CONFIRMATION_LIFETIME:
+            self._excused_until, self._task_seen_at = now + CUT_OFF_AFTER, NEVER
+        return replace(confirmation, task=self._task) if now < self._excused_until else confirmation
