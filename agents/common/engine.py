@@ -90,6 +90,10 @@ class Engine:
         """Return the probes of *peer*. This does no I/O."""
         return {}
 
+    def probes_as_client(self) -> bool:
+        """Return whether the plain requests go to a client port, which stays open to a node whose member is banned."""
+        return True
+
     def own_probes(self) -> Mapping[Request, Probe]:
         """Return the probes of the local member, if the peers cannot send it a request. This does no I/O."""
         return {}

@@ -66,9 +66,7 @@ class BrokerEngine(Engine):
     def probes(self, peer: Peer) -> Mapping[Request, Probe]:
         params = self._broker.params
         probes: dict[Request, Probe] = {Request.ALARM: lambda _: nullcontext(partial(self._require_no_alarm, peer))}
-        if params.text("credentials_file") and (
-            not params.number("tls_port") or self._broker.host.files.exists(CA_FILE)
-        ):
+        if self.probes_as_client():
             probes[Request.PLAIN] = partial(self._round_trips, peer)
         else:
             # Probe only the distribution port instead of logging in. The password must not be sent to a peer whose
@@ -78,6 +76,11 @@ class BrokerEngine(Engine):
         if params.text("credentials_file") and peer.test_queue:
             probes[Request.LED_QUEUE] = partial(self._queue_requests, peer)
         return probes
+
+    def probes_as_client(self) -> bool:
+        params = self._broker.params
+        can_verify = not params.number("tls_port") or self._broker.host.files.exists(CA_FILE)
+        return bool(params.text("credentials_file")) and can_verify
 
     def test_queue(self) -> str:
         return recorded_queue(self._broker.state.route)

@@ -74,7 +74,7 @@ class Planner:
         for service, engine in engines.items():
             for request, probe in engine.own_probes().items():
                 yield Target(situation.node, service, request), Plan(key=engine, probe=probe)
-        known = {**stopped, **engines}
+        known = {service: engine for service, engine in stopped.items() if engine.probes_as_client()} | dict(engines)
         for node, address in addresses.items():
             report = situation.reports.get(node) or situation.silent.get(node)
             has_sentinel = report and not report.is_older_version and (node in situation.reports or report.instances)

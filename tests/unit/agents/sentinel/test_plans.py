@@ -203,3 +203,11 @@ def test_a_node_without_its_member_still_measures_what_its_services_need_from_th
     stopped = {"galera": TwoProbes(nodes=("n1", "n2"))}
     made = dict(Planner(RealHost(), 1).for_members(situation, PEER, {}, stopped=stopped, expects_answers=True))
     assert list(made) == [Target("n2", "galera", Request.PLAIN), Target("n2", "keystone")]
+
+
+def test_a_node_without_its_member_does_not_probe_a_port_that_a_ban_blocks():
+    engine = OneProbe(nodes=("n1", "n2"))
+    engine.probes_as_client = lambda: False
+    situation = Situation(now=0.0, node="n1", nodes=("n1", "n2"), reports={"n1": report(), "n2": report()})
+    made = Planner(RealHost(), 1).for_members(situation, PEER, {}, stopped={"galera": engine}, expects_answers=True)
+    assert list(dict(made)) == [Target("n2", "keystone")]
