@@ -77,9 +77,9 @@ class RabbitMQ(Clustered):
     meta = (("failure-timeout", "300s"), ("migration-threshold", "60"))
     helpers = ("epmd",)
     filter_parameters = ("distribution_port", "user")
-    # The CLI tools need epmd during a stop, but Debian's unit is ordered only after epmd.socket.
-    # Stay behind the database, because a broker needs many seconds of CPU time to boot.
+    # A lower priority than the database's, because a broker needs many seconds of CPU time to boot.
     nice = -2
+    # The CLI tools need epmd during a stop, but Debian's unit is ordered only after epmd.socket.
     unit_override = UnitOverride(
         after="epmd.service",
         refused_variables=(
