@@ -43,8 +43,8 @@ def test_minority_broker_restarts_and_rejoins_the_majority(maintenance: Lab) -> 
     finally:
         lab.exec(NODE, ["kill", "-CONT", before])
     deadline = time.monotonic() + 10
-    while partitions(lab) != {"rabbit@n3": ["rabbit@n1", "rabbit@n2"]}:
-        assert time.monotonic() < deadline, "the broker does not report a partition"
+    while (reported := partitions(lab)) != {"rabbit@n3": ["rabbit@n1", "rabbit@n2"]}:
+        assert time.monotonic() < deadline, f"the broker reports the partitions {reported}"
     for queue in queues:
         publish(lab, "n1", queue, 50)
     # A broker in the majority may report the partition too, but must not fail.

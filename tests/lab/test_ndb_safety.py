@@ -52,7 +52,8 @@ fencing: none
 tls: sst
 config: {{ndb-commits: durable}}
 services:
-  ndb-mgmd: {{parameters: {{data_memory: 64M, redo_files: "4", heartbeat_interval: 5s}}}}
+  ndb-mgmd:
+    parameters: {{data_memory: 64M, redo_files: "4", heartbeat_interval: 5s, packet_filter_sources: {host}}}
   ndb-data: {{}}
   ndb-sql: {{parameters: {{options: --performance-schema=OFF}}}}
 """
@@ -66,16 +67,17 @@ SELECT i, REPEAT('x', 4000) FROM n"""
 
 
 class Cluster:
-    """The three *nodes*. The tests harm n3."""
+    """The three *nodes*. The tests harm n3, and query the management nodes from the address *host*."""
 
-    def __init__(self, nodes: list[Sandbox]) -> None:
+    def __init__(self, nodes: list[Sandbox], host: str) -> None:
+        self._host = host
         self.nodes = nodes
         self.n1, self.n2, self.n3 = nodes
         self.addresses = [node.sh("ip -4 -o address show eth0").split()[3].partition("/")[0] for node in nodes]
 
     def start(self) -> None:
         nodes = [{"name": name, "address": address} for name, address in zip(NODES, self.addresses, strict=True)]
-        topology = parse_topology(TOPOLOGY.format(nodes=json.dumps(nodes)))
+        topology = parse_topology(TOPOLOGY.format(nodes=json.dumps(nodes), host=self._host))
         files = render(topology, Secrets({})).files
         cib = ConfigFile("/root/cib.xml", render_cib(build(topology)).encode())
         for name, node in zip(NODES, self.nodes, strict=True):
@@ -178,7 +180,7 @@ def running(ndb_image: str) -> Iterator[Cluster]:
         sandboxes = []
         for node in nodes:
             sandboxes.append(stack.enter_context(node))
-        cluster = Cluster(sandboxes)
+        cluster = Cluster(sandboxes, network.attrs["IPAM"]["Config"][0]["Gateway"])
         cluster.start()
         yield cluster
 
