@@ -20,6 +20,7 @@ pytestmark = [pytest.mark.stage("incidents"), pytest.mark.usefixtures("polling")
 NODE = "n3"
 # Seconds. With net_ticktime 15, peers declare an unresponsive broker down after at most 18.75 s.
 HANG_DURATION = 20
+RESUME_MONITOR = "[pong = net_adm:ping(Peer) || Peer <- [rabbit@n1, rabbit@n2]], sys:resume(rabbit_node_monitor)."
 
 
 def partitions(lab: Lab) -> dict[str, list[str]]:
@@ -37,11 +38,14 @@ def test_minority_broker_restarts_and_rejoins_the_majority(maintenance: Lab) -> 
     before = pid_of(lab, "rabbitmq")
     # The monitor is all that RabbitMQ 4 and inject_code=false have. The guard often ends the broker before it runs.
     lab.exec(NODE, ["rabbitmqctl", "-q", "eval", "catch exit(whereis(quorate_minority_guard), kill)."], timeout=30)
+    # The broker does pause if its node monitor runs in the milliseconds before the peers have reconnected.
+    lab.exec(NODE, ["rabbitmqctl", "-q", "eval", "sys:suspend(rabbit_node_monitor)."], timeout=30)
     lab.exec(NODE, ["kill", "-STOP", before])
     try:
         time.sleep(HANG_DURATION)
     finally:
         lab.exec(NODE, ["kill", "-CONT", before])
+        lab.exec(NODE, ["rabbitmqctl", "-q", "eval", RESUME_MONITOR], timeout=30)
     deadline = time.monotonic() + 10
     while (reported := partitions(lab)) != {"rabbit@n3": ["rabbit@n1", "rabbit@n2"]}:
         assert time.monotonic() < deadline, f"the broker reports the partitions {reported}"
