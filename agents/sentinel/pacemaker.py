@@ -6,10 +6,9 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from xml.etree.ElementTree import Element
 
-from quorate.agents.sentinel.command import RunningCommand, run
 from quorate.lib.system.attributes import ENVIRONMENT
 from quorate.lib.system.cib import fencing_enabled, primitive_and_parents, unmanaged_reason
-from quorate.lib.system.host import Result
+from quorate.lib.system.host import RealHost, Result
 
 # The timeouts in seconds for reading the CIB, for reporting a failure, and for getting this node's name.
 QUERY_TIMEOUT = 5.0
@@ -40,6 +39,7 @@ class Cluster:
     def __init__(self, path: str = ENVIRONMENT["PATH"]) -> None:
         # Run the tools without the agent's OCF variables, which would make attrd_updater query only one node.
         self._env = {**ENVIRONMENT, "PATH": path}
+        self._host = RealHost()
         self._node = ""
 
     @property
@@ -49,7 +49,14 @@ class Cluster:
 
     def run(self, argv: list[str], timeout: float, *, stdin: str = "") -> Result:
         """Run *argv* in a clean environment for at most *timeout* seconds."""
-        return run(argv, timeout, self._env, stdin)
+        return self._host.run(argv, timeout=timeout, env=self._env, stdin=stdin.encode())
+
+    def output(self, argv: list[str], timeout: float) -> str:
+        """Like :meth:`run`, but return the standard output. Raises OSError with the command's error if it fails."""
+        result = self.run(argv, timeout)
+        if result.rc:
+            raise OSError(result.last_line())
+        return result.out
 
     def node(self) -> str:
         """Return this node's name, cached after the first success. Raises OSError if ``crm_node`` fails."""
@@ -62,14 +69,11 @@ class Cluster:
 
     def query(self) -> str:
         """Return the local copy of the CIB as XML. Raises OSError if ``cibadmin`` fails."""
-        result = self.run(["cibadmin", "--query", "--local"], QUERY_TIMEOUT)
-        if result.rc != 0:
-            raise OSError(result.last_line())
-        return result.out
+        return self.output(["cibadmin", "--query", "--local"], QUERY_TIMEOUT)
 
-    def report_failure(self, resource: str) -> RunningCommand:
-        """Start ``crm_resource --fail`` for *resource* on this node, without waiting for it."""
-        return RunningCommand(["crm_resource", "--fail", "-r", resource, "-N", self.node()], REPORT_TIMEOUT, self._env)
+    def report_failure(self, resource: str) -> Result:
+        """Run ``crm_resource --fail`` for *resource* on this node."""
+        return self.run(["crm_resource", "--fail", "-r", resource, "-N", self.node()], REPORT_TIMEOUT)
 
 
 def report_veto(cib: Element, resource: str, node: str) -> Veto:

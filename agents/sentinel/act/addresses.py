@@ -55,6 +55,4 @@ class UnreachableNodes:
 
     def _run(self, node: str, *change: str) -> None:
         argv = ["attrd_updater", "--name", UNREACHABLE.pattern, "--node", node, *change]
-        result = self._cluster.run(argv, COMMAND_TIMEOUT)
-        if result.rc:
-            raise OSError(result.last_line())
+        self._cluster.output(argv, COMMAND_TIMEOUT)

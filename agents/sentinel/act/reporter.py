@@ -14,9 +14,9 @@ from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING
 from xml.etree import ElementTree
 
-from quorate.agents.sentinel.command import RunningCommand
 from quorate.agents.sentinel.decide.state_machine import Incident
 from quorate.agents.sentinel.pacemaker import Cluster, report_veto
+from quorate.lib.cluster.parallel import call_each
 from quorate.lib.ocf import Log
 
 if TYPE_CHECKING:
@@ -161,7 +161,7 @@ class Reporter:
             )
             return
         self._last_error = ""
-        running: list[tuple[Incident, RunningCommand]] = []
+        due = []
         for incident in active:
             veto = report_veto(cib, incident.key.instance, node)
             if veto.reason:
@@ -173,12 +173,9 @@ class Reporter:
             elif incident.cancelled:
                 yield IncidentOutcome(incident, OutcomeKind.CANCELLED)
             else:
-                try:
-                    running.append((incident, self._cluster.report_failure(incident.key.instance)))
-                except OSError as error:
-                    yield IncidentOutcome(incident, OutcomeKind.FAILED, f"crm_resource: {error.strerror}")
-        for incident, command in running:
-            result = command.result()
+                due.append(incident)
+        results = call_each(lambda incident: self._cluster.report_failure(incident.key.instance), due)
+        for incident, result in results.items():
             if result.rc == 0:
                 yield IncidentOutcome(incident, OutcomeKind.REPORTED)
             else:

@@ -58,7 +58,8 @@ class Copies:
             # With a preferred lifetime of 0, the kernel does not use the copied address as the source of this node's
             # own connections.
             lifetime = ("valid_lft", str(LIFETIME), "preferred_lft", "0")
-            self._run("ip", "address", "replace", _with_prefix(address.ip), "dev", interface, *lifetime)
+            argv = ["ip", "address", "replace", _with_prefix(address.ip), "dev", interface, *lifetime]
+            self._cluster.output(argv, COMMAND_TIMEOUT)
 
     def is_published(self, wanted: dict[str, bool]) -> bool:
         """Return whether this process has set or deleted each address's attribute STANDS_IN as *wanted* says."""
@@ -68,15 +69,9 @@ class Copies:
         """Tell Pacemaker for which of the IP addresses in *wanted* this node stands in."""
         for ip, stands_in in wanted.items() - self._published.items():
             self._published.pop(ip, None)
-            self._run(
-                "attrd_updater", "--name", STANDS_IN.name(ip), *(("--update", "1") if stands_in else ("--delete",))
-            )
+            change = ["--update", "1"] if stands_in else ["--delete"]
+            self._cluster.output(["attrd_updater", "--name", STANDS_IN.name(ip), *change], COMMAND_TIMEOUT)
             self._published[ip] = stands_in
-
-    def _run(self, *argv: str) -> None:
-        result = self._cluster.run(list(argv), COMMAND_TIMEOUT)
-        if result.rc:
-            raise OSError(result.last_line())
 
 
 def _with_prefix(ip: str) -> str:

@@ -4,17 +4,14 @@ from __future__ import annotations
 
 import os
 import signal
-import subprocess
 import time
 from pathlib import Path
 from xml.etree import ElementTree
 
 import pytest
 
-from quorate.agents.sentinel.command import RunningCommand, run
 from quorate.agents.sentinel.pacemaker import Cluster, Veto, report_veto
 from tests.support.sentinel_node import STARTED, Node, cib, operation
-from tests.support.waiting import until
 
 FAILED = operation("monitor", 14, 7, interval=10000, changed=2000).replace(
     'id="R_monitor_10000"', 'id="R_last_failure_0"'
@@ -227,7 +224,7 @@ def test_cluster_uses_pacemaker_tools_and_caches_the_node_name(node: Node) -> No
     node.program("crm_node", "exit 1")
     assert cluster.node() == "n1"
     assert veto_for(cluster.query(), "a", "n1").reason == ""
-    assert cluster.report_failure("a").result().rc == 0
+    assert cluster.report_failure("a").rc == 0
     assert node.reported() == ["--fail -r a -N n1"]
 
 
@@ -237,7 +234,7 @@ def test_command_failure_raises_with_its_output(node: Node) -> None:
     with pytest.raises(OSError, match="Connection to cluster failed"):
         cluster.node()
     (node.bin / "cibadmin").unlink()
-    with pytest.raises(OSError, match="cibadmin: no such file"):
+    with pytest.raises(OSError, match="cibadmin: not found"):
         cluster.query()
 
 
@@ -249,53 +246,41 @@ def test_the_commands_get_a_clean_environment(node: Node, monkeypatch: pytest.Mo
 
 def test_large_stdout_is_captured_separately_from_stderr(node: Node) -> None:
     node.program("cibadmin", "echo oops >&2; /usr/bin/head -c 3000000 /dev/zero | /usr/bin/tr '\\0' x; exit 3")
-    result = run(["cibadmin"], 10, {"PATH": str(node.bin)})
+    result = Cluster(str(node.bin)).run(["cibadmin"], 10)
     assert result.rc == 3
     assert len(result.out) == 3_000_000
     assert result.err == "oops\n"
 
 
 def test_a_command_that_cannot_be_killed_is_left_behind(monkeypatch: pytest.MonkeyPatch) -> None:
-    survivors: list[subprocess.Popen[bytes]] = []
-    monkeypatch.setattr(subprocess.Popen, "send_signal", lambda process, _: survivors.append(process))
-    assert run(["/bin/sleep", "20"], 0.1, {}).rc == 124
+    survivors: list[int] = []
+    monkeypatch.setattr(os, "killpg", lambda pid, _: survivors.append(pid))
+    assert Cluster().run(["/bin/sleep", "20"], 0.1).rc == 124
     monkeypatch.undo()
     (survivor,) = survivors
-    survivor.kill()
-    assert survivor.wait() == -signal.SIGKILL
-
-
-def test_a_result_can_be_collected_after_the_deadline(tmp_path: Path) -> None:
-    pid_file = tmp_path / "pid"
-    running = RunningCommand(["/bin/sh", "-c", f"echo $$ > {pid_file}; echo done"], 0.1, {})
-    until(lambda: pid_file.exists() and pid_file.read_text())
-    os.waitid(os.P_PID, int(pid_file.read_text()), os.WEXITED | os.WNOWAIT)
-    time.sleep(0.1)
-    assert running.result().out == "done\n"
+    os.kill(survivor, signal.SIGKILL)
 
 
 def test_a_command_that_hangs_is_killed(node: Node) -> None:
     node.program("cibadmin", f"echo $$ > {node.directory}/pid; exec /bin/sleep 60")
     started_at = time.monotonic()
-    result = run(["cibadmin"], 2, {"PATH": str(node.bin)})
+    result = Cluster(str(node.bin)).run(["cibadmin"], 2)
     assert result.rc == 124
     assert time.monotonic() - started_at < 50
     with pytest.raises(ProcessLookupError):
         os.kill(int((node.directory / "pid").read_text()), 0)
     node.program("cibadmin", "exit 5")
-    assert run(["cibadmin"], 60, {"PATH": str(node.bin)}).rc == 5
+    assert Cluster(str(node.bin)).run(["cibadmin"], 60).rc == 5
     node.program("cibadmin", "kill -9 $$")
-    assert run(["cibadmin"], 60, {"PATH": str(node.bin)}).rc == -signal.SIGKILL
+    assert Cluster(str(node.bin)).run(["cibadmin"], 60).rc == -signal.SIGKILL
 
 
 def test_commands_leave_no_descriptor_and_inherit_none(node: Node) -> None:
     secret = os.open("/dev/null", os.O_RDONLY)
     before = set(os.listdir("/proc/self/fd"))
-    result = RunningCommand(
-        ["readlink", *[f"/proc/self/fd/{fd}" for fd in (0, 1, 2, secret)]], 5, {"PATH": "/usr/bin"}
-    ).result()
-    assert [line.partition(":")[0] for line in result.out.splitlines()] == ["/dev/null", "pipe", "pipe"]
-    run(["nothing"], 60, {"PATH": str(node.bin)})
+    result = Cluster().run(["readlink", *[f"/proc/self/fd/{fd}" for fd in (0, 1, 2, secret)]], 5)
+    assert [line.partition(":")[0] for line in result.out.splitlines()] == ["pipe", "pipe", "pipe"]
+    Cluster(str(node.bin)).run(["nothing"], 60)
     assert set(os.listdir("/proc/self/fd")) == before
     os.close(secret)
 
@@ -303,7 +288,7 @@ def test_commands_leave_no_descriptor_and_inherit_none(node: Node) -> None:
 def test_commands_get_default_signal_handling(node: Node) -> None:
     """Python ignores SIGPIPE. A command that inherited this would not exit when its pipe closes."""
     node.program("cibadmin", "/bin/grep SigIgn /proc/self/status")
-    assert int(run(["cibadmin"], 60, {"PATH": str(node.bin)}).out.split()[1], 16) & (1 << (signal.SIGPIPE - 1)) == 0
+    assert int(Cluster(str(node.bin)).run(["cibadmin"], 60).out.split()[1], 16) & (1 << (signal.SIGPIPE - 1)) == 0
 
 
 def test_programs_are_found_in_the_order_of_the_path(node: Node, tmp_path: Path) -> None:
@@ -311,4 +296,4 @@ def test_programs_are_found_in_the_order_of_the_path(node: Node, tmp_path: Path)
     other.mkdir()
     (other / "cibadmin").write_text("not executable")
     node.program("cibadmin", "exit 5")
-    assert run(["cibadmin"], 60, {"PATH": f"/nonexistent:{other}:{node.bin}"}).rc == 5
+    assert Cluster(f"/nonexistent:{other}:{node.bin}").run(["cibadmin"], 60).rc == 5

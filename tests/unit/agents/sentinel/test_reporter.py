@@ -15,14 +15,6 @@ from tests.support.sentinel_node import STARTED, cib, operation
 from tests.support.waiting import until
 
 
-class RunningCommand:
-    def __init__(self, rc: int) -> None:
-        self.rc = rc
-
-    def result(self) -> Result:
-        return Result(self.rc, "", "no luck" if self.rc else "")
-
-
 class FakeCluster:
     """Returns *text* as the CIB and records the reported resources."""
 
@@ -42,9 +34,9 @@ class FakeCluster:
         self.on_query()
         return self.text
 
-    def report_failure(self, resource: str) -> RunningCommand:
+    def report_failure(self, resource: str) -> Result:
         self.reported.append(resource)
-        return RunningCommand(self.rc)
+        return Result(self.rc, "", "no luck" if self.rc else "")
 
 
 class Harness:
@@ -82,7 +74,7 @@ def test_batch_shares_one_cib_query() -> None:
     harness = Harness(cib(("a", STARTED), ("b", operation("stop", 3)), ("c", STARTED), ("d", STARTED)))
     answers = harness.handle(incident("a"), incident("b"), incident("c", cancelled=True), incident("d"))
     assert [kind for kind, _, _ in answers] == ["reported", "suppressed", "cancelled", "reported"]
-    assert harness.cluster.reported == ["a", "d"]
+    assert sorted(harness.cluster.reported) == ["a", "d"]
     assert harness.cluster.queries == 1
 
 
