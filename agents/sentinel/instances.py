@@ -80,7 +80,7 @@ class Instances:
     """
 
     def __init__(self, host: Host, log: Log, *, load: Callable[[str], type[Agent]], cluster: Cluster) -> None:
-        self.configuration = Configuration(host, cluster)
+        self.configuration = Configuration(host, log, cluster)
         self.on_change: Callable[[], None] = lambda: None
         self.view = TrafficView()
         self.checked: Mapping[str, CheckedInstance] = {}

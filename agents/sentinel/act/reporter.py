@@ -22,8 +22,6 @@ from quorate.lib.ocf import Log
 if TYPE_CHECKING:
     from quorate.lib.system.host import Clock
 
-# Seconds between attempts to get this node's name.
-NODE_NAME_RETRY_INTERVAL = 10.0
 # Seconds to wait before reading the CIB for a non-Quorate resource, whose agent does not announce a planned stop.
 # Pacemaker records the stop as pending before it begins, but the local CIB can lag by this much.
 CIB_SYNC_DELAY = 0.3
@@ -85,8 +83,6 @@ class Reporter:
         return self._thread.is_alive()
 
     def _run(self) -> None:
-        # Cache the node name now, so that the first report is not delayed.
-        self._cache_node_name()
         delayed: list[tuple[float, Incident]] = []
         while True:
             ready = []
@@ -100,14 +96,12 @@ class Reporter:
             delayed = [(due, incident) for due, incident in delayed if due > now]
             if ready:
                 self.handle(ready)
-            elif not self._cluster.known_node:
-                self._cache_node_name()
 
     def _queue_timeout(self, delayed: list[tuple[float, Incident]]) -> float | None:
         """Return how many seconds to wait for the next incident, or None to wait indefinitely."""
         if delayed:
             return max(0.0, min(due for due, _ in delayed) - self._clock.monotonic())
-        return None if self._cluster.known_node else NODE_NAME_RETRY_INTERVAL
+        return None
 
     def _next_batch(self, timeout: float | None) -> list[Incident]:
         """Wait up to *timeout* seconds for an incident, then return all queued ones."""
@@ -118,12 +112,6 @@ class Reporter:
                 batch.append(self._queue.get_nowait())
         except Empty:
             return batch
-
-    def _cache_node_name(self) -> None:
-        try:
-            self._cluster.node()
-        except OSError as error:
-            self._log_once(f"Cannot get the local node name: {error}")
 
     def _log_once(self, message: str) -> None:
         """Log an error unless it repeats the previous one."""

@@ -12,6 +12,7 @@ from quorate.agents.capacity import last_backup
 from quorate.agents.network.steering import steered_services
 from quorate.agents.sentinel.observe.floating_addresses import floating_addresses
 from quorate.agents.sentinel.pacemaker import Cluster
+from quorate.lib.ocf import Log
 from quorate.lib.system.cib import fencing_enabled, unmanaged_reason
 
 if TYPE_CHECKING:
@@ -63,17 +64,19 @@ class Settings:
 
 
 class Configuration:
-    """Keeps *settings* current. Thread-safe."""
+    """Keeps *settings* current, and makes *cluster* find the name of this node. Thread-safe."""
 
-    def __init__(self, host: Host, cluster: Cluster) -> None:
+    def __init__(self, host: Host, log: Log, cluster: Cluster) -> None:
         self.settings = Settings(ElementTree.Element("cib"))
         self._host = host
+        self._log = log
         self._cluster = cluster
         self._lock = threading.Lock()
         self._version: tuple[int, int] | None = None
         self._expires = 0.0
         self._reader: threading.Thread | None = None
         self._wait_until = 0.0
+        self._has_logged = False
 
     def refresh(self) -> None:
         """Begin to read the CIB in the background, if it may have changed."""
@@ -105,9 +108,12 @@ class Configuration:
             self._cluster.node()
             self.settings = Settings(ElementTree.fromstring(self._cluster.query()))
             self._expires = self._host.clock.monotonic() + CIB_LIFETIME
-        except (OSError, ElementTree.ParseError):
-            # If the live CIB cannot be queried, read Pacemaker's CIB file, which also shows whether a resource is in
-            # maintenance. If that file is unreadable too, keep the old settings.
-            with suppress(OSError, ElementTree.ParseError):
-                if self._cluster.known_node:
+        except (OSError, ElementTree.ParseError) as error:
+            if self._cluster.known_node:
+                # If the live CIB cannot be queried, read Pacemaker's CIB file, which also shows whether a resource is
+                # in maintenance. If that file is unreadable too, keep the old settings.
+                with suppress(OSError, ElementTree.ParseError):
                     self.settings = Settings(ElementTree.fromstring(self._host.files.read(CIB_FILE)))
+            elif not self._has_logged:
+                self._has_logged = True
+                self._log.error(f"Cannot get the local node name: {error}")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import traceback
 from collections.abc import Callable
 from dataclasses import KW_ONLY, dataclass
 from typing import TYPE_CHECKING
@@ -29,7 +30,7 @@ class CheckResult:
     """The result of one health check.
 
     Attributes:
-        started, ended: Seconds on the monotonic clock.
+        started: Seconds on the monotonic clock.
         detail: Why the check failed, or "" if there is nothing to report.
         gone: The main process has exited.
         timed_out: The check failed by reaching its deadline.
@@ -39,7 +40,6 @@ class CheckResult:
 
     key: ProcessKey
     started: float
-    ended: float
     detail: str
     _: KW_ONLY
     gone: bool
@@ -105,11 +105,9 @@ class HealthChecker:
             except Exception as error:
                 self._log_once(error)
                 return None
-        ended = clock.monotonic()
         return CheckResult(
             ProcessKey.of(self.watched),
             started,
-            ended,
             detail,
             gone=gone,
             timed_out=timed_out,
@@ -137,12 +135,8 @@ class HealthChecker:
     def _log_once(self, error: Exception) -> None:
         if not self._error_logged:
             self._error_logged = True
-            where = ""
-            trace = error.__traceback__
-            while trace is not None:
-                where = f" ({trace.tb_frame.f_code.co_filename}:{trace.tb_lineno})"
-                trace = trace.tb_next
+            frame = traceback.extract_tb(error.__traceback__)[-1]
             self._log.error(
                 f"{self.watched.instance}: cannot run health checks, watching only the process: "
-                f"{type(error).__name__}: {error}{where}"
+                f"{type(error).__name__}: {error} ({frame.filename}:{frame.lineno})"
             )

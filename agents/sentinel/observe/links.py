@@ -284,7 +284,7 @@ class _Gateway:
 
     def run(self, now: float) -> None:
         """Read the answers, and send the next ping. A failure to send shows as a missing answer."""
-        if self._pings.answers(MAX_BATCH):
+        if self._pings.has_answer():
             self.has_ever_answered = True
             self._answered_at = now
         self.is_reachable = now - self._answered_at <= GATEWAY_TIMEOUT

@@ -1,4 +1,4 @@
-"""Send pings (RFC 792, RFC 4443) without blocking. The other node's kernel answers them, whatever runs there."""
+"""Send pings (RFC 792, RFC 4443) to a gateway without blocking."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from contextlib import suppress
 
 _SO_ATTACH_FILTER = 26
 _MAX_PACKET = 1500
+_MAX_BATCH = 256
 
 
 class PingSocket:
@@ -30,26 +31,24 @@ class PingSocket:
         description = struct.pack("HP", len(instructions), program.buffer_info()[0])
         self.socket.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, description)
 
-    def send(self, address: str, data: bytes = b"") -> None:
-        """Send a ping with *data*, which has an even length. A failure to send shows as a missing answer."""
+    def send(self, address: str) -> None:
+        """Send a ping. A failure to send shows as a missing answer."""
         header = bytes((self._request_type, 0))
         # The ICMP checksum needs the ones' complement sum of 16-bit words, which is the remainder of a division by
         # 0xFFFF (RFC 1071). For IPv6, the kernel replaces the checksum.
-        checksum = -int.from_bytes(header + self._token + data) % 0xFFFF
-        packet = header + checksum.to_bytes(2) + self._token + data
+        checksum = -int.from_bytes(header + self._token) % 0xFFFF
+        packet = header + checksum.to_bytes(2) + self._token
         with suppress(OSError):
             self.socket.sendto(packet, (address, 0))
 
-    def answers(self, limit: int) -> list[tuple[bytes, str]]:
-        """Return up to *limit* waiting answers with their senders. Each packet ends with the data of its ping."""
-        answers: list[tuple[bytes, str]] = []
-        while len(answers) < limit:
-            try:
-                packet, sender = self.socket.recvfrom(_MAX_PACKET)
-            except OSError:
-                break
-            answers.append((packet, sender[0]))
-        return answers
+    def has_answer(self) -> bool:
+        """Return whether an answer has arrived since the last call."""
+        has_answer = False
+        with suppress(OSError):
+            for _ in range(_MAX_BATCH):
+                self.socket.recv(_MAX_PACKET)
+                has_answer = True
+        return has_answer
 
 
 def _reply_filter(token: bytes, *, ipv6: bool) -> list[tuple[int, int, int, int]]:

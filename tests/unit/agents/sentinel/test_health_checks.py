@@ -100,7 +100,7 @@ def test_failure_at_the_deadline_is_a_timeout() -> None:
     result = not_none(checker(host, host.add("x"), stub_agent(check)).check(1.0))
     assert result.detail == "did not answer"
     assert result.timed_out is True
-    assert result.ended - result.started == pytest.approx(1.0)
+    assert host.clock.monotonic() - result.started == pytest.approx(1.0)
 
 
 @pytest.mark.parametrize("state", ["T", "t"])
@@ -186,7 +186,6 @@ class FakeChecker:
         return CheckResult(
             ProcessKey.of(self.watched),
             started,
-            time.monotonic(),
             detail,
             gone=False,
             timed_out=timed_out,
