@@ -1,16 +1,16 @@
 """The sentinel's watch on the local processes, and its control socket. :mod:`.traffic_loop` runs beside it.
 
-Health checks and failure reports run in worker threads, which post their results to the main thread. Only the main
-thread changes the state machine.
+Health checks and failure reports run in worker threads, which post their results to the event loop in the main
+thread. Only the main thread changes the state machine.
 """
 
 from __future__ import annotations
 
+import asyncio
 import gc
 import json
+import math
 import os
-import select
-import signal
 import threading
 import traceback
 from collections import deque
@@ -27,11 +27,11 @@ from quorate.agents.sentinel.observe.alias_leases import AliasChecks
 from quorate.agents.sentinel.observe.capacity import Capacity
 from quorate.agents.sentinel.observe.check_scheduler import CheckScheduler
 from quorate.agents.sentinel.observe.health_checks import CheckResult, HealthChecker
-from quorate.agents.sentinel.observe.pid_watch import POLL_INTERVAL, PidWatcher
+from quorate.agents.sentinel.observe.pid_watch import PidWatcher
 from quorate.agents.sentinel.observe.pidfiles import main_process
 from quorate.agents.sentinel.options import Options
 from quorate.agents.sentinel.pacemaker import Cluster
-from quorate.agents.sentinel.server import PolledServer, SocketInUseError
+from quorate.agents.sentinel.server import SocketInUseError
 from quorate.agents.sentinel.status import ReportEntry
 from quorate.agents.sentinel.traffic_loop import TrafficLoop
 from quorate.lib.ocf import Log, watch_records
@@ -45,16 +45,17 @@ from quorate.lib.system.process import PidRecord, read_recorded_process
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
-# Seconds between ticks of the event loop.
+# Seconds between ticks of the event loop. Each tick scans the pid files, the record directory and the socket.
 TICK_INTERVAL = 1.0
 # The delay of a tick, in seconds, that counts as a stall of the sentinel.
 STALL_THRESHOLD = 0.5
-# Seconds between scans of the pid files, the record directory and the socket.
-SCAN_INTERVAL = 1.0
 # Seconds between reloads of the records, even if the directory appears unchanged.
 RELOAD_INTERVAL = 30.0
 # Minimum seconds between log messages about stalls.
 STALL_LOG_INTERVAL = 60.0
+# Seconds to wait before reading the CIB for a non-Quorate resource, whose agent does not announce a planned stop.
+# Pacemaker records the stop as pending before it begins, but the local CIB can lag by this much.
+CIB_SYNC_DELAY = 0.3
 
 
 class Sentinel:
@@ -91,35 +92,27 @@ class Sentinel:
         self._entries: deque[ReportEntry] = deque(maxlen=status.MAX_REPORTS)
         # Messages from the worker threads. None signals a stall.
         self._inbox: deque[CheckResult | IncidentOutcome | None] = deque()
-        self._wake_read, self._wake_write = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
-        self._poll = select.poll()
-        self._poll.register(self._wake_read, select.POLLIN)
-        self._pid_watcher = PidWatcher(host, self._poll)
+        self._loop = asyncio.new_event_loop()
+        self._loop.set_exception_handler(self._on_loop_error)
+        self._pid_watcher = PidWatcher(host, self._loop, self._on_exit)
         self._cluster = Cluster(path)
         self._scheduler = CheckScheduler(host.clock, self._post_check)
         self._instances = Instances(host, log, load=load, cluster=self._cluster)
         self._traffic = TrafficLoop(host, log, instances=self._instances, cluster=self._cluster, options=options)
         self._aliases = AliasChecks(host, log, self._cluster)
         self._capacity = Capacity(host, log, load)
-        self._reporter = Reporter(
-            self._cluster,
-            host.clock,
-            log,
-            is_current=self._is_current,
-            needs_delay=lambda incident: self._uses_pid_file(incident.key.instance),
-            on_outcome=self._post,
-        )
+        self._reporter = Reporter(self._cluster, log, is_current=self._is_current, on_outcome=self._post)
         self._leases = HealthLeases(host, run_dir)
         self._instance = options.instance
-        self._control: PolledServer | None = None
-        self._metrics: PolledServer | None = None
+        self._control: asyncio.Task[None] | None = None
+        self._metrics: asyncio.Task[None] | None = None
+        self._tick_at = math.inf
         self._socket_id = (0, 0)
         self._record_dir_id = (0, 0, 0)
         self._reload_at = 0.0
         self._rejected: dict[str, str] = {}
         self._logged_errors: set[str] = set()
         self._stall_logged_at = float("-inf")
-        self._stopping = False
         self._failed = False
 
     # --- lifecycle
@@ -153,15 +146,16 @@ class Sentinel:
                 readings=[*self._capacity.readings(self._watched.values()), *backup],
             ).render()
 
-        self._metrics = PolledServer(self._poll, listener, server.has_http_headers, partial(server.http, page=page))
+        self._metrics = self._loop.create_task(
+            server.serve(listener, server.has_http_headers, partial(server.http, page=page))
+        )
 
     def request_stop(self, *_: object) -> None:
         """Make :meth:`serve` return. Safe to use as a signal handler."""
-        self._stopping = True
+        self._loop.call_soon_threadsafe(self._loop.stop)
 
     def serve(self) -> int:
         """Run the event loop until shutdown and return the exit status."""
-        signal.set_wakeup_fd(self._wake_write, warn_on_full_buffer=False)
         self._reporter.start()
         self._scheduler.start()
         threading.Thread(
@@ -169,96 +163,54 @@ class Sentinel:
         ).start()
         if self._has_peers:
             self._traffic.lost_nodes.start()
-        clock = self._host.clock
-        self._scan(clock.monotonic())
+        self._scan(self._host.clock.monotonic())
         self._traffic.start()
         # Objects created during startup are permanent, so exclude them from garbage collection.
         gc.collect()
         gc.freeze()
-        tick_at = clock.monotonic() + TICK_INTERVAL
-        scan_at = clock.monotonic() + SCAN_INTERVAL
-        while not self._stopping:
-            timeout = max(0.0, tick_at - clock.monotonic())
-            busy_servers = [
-                candidate for candidate in (self._control, self._metrics) if candidate is not None and candidate.busy
-            ]
-            # Wake up more often while clients are connected, to enforce their timeout.
-            events = self._poll.poll(min(timeout, POLL_INTERVAL if busy_servers else TICK_INTERVAL) * 1000)
-            now = clock.monotonic()
-            try:
-                if now > tick_at + STALL_THRESHOLD:
-                    self._on_stall(now)
-                fds = [fd for fd, _ in events]
-                # Handle exits first, before another handler can close a descriptor and reuse its number.
-                for key in self._pid_watcher.exited(fds):
-                    self._on_exit(key, now)
-                self._flush_decisions()
-                for fd in fds:
-                    self._on_ready(fd, now)
-                for busy_server in busy_servers:
-                    busy_server.expire(now)
-                if now >= tick_at:
-                    self._tick(now)
-                    if now >= scan_at:
-                        scan_at = now + SCAN_INTERVAL
-                        self._scan(now)
-                self._flush_decisions()
-            except Exception as error:
-                self._log_once(f"Unexpected {type(error).__name__} in the event loop\n{traceback.format_exc()}")
-                # Sleep briefly, to avoid a busy loop if the error persists.
-                clock.sleep(0.05)
-            if now >= tick_at:
-                tick_at = now + (POLL_INTERVAL if self._pid_watcher.needs_polling else TICK_INTERVAL)
+        self._schedule_tick()
+        self._loop.run_forever()
         return 1 if self._failed else 0
 
     def close(self) -> None:
         """Remove firewall rules, health leases and the control socket."""
-        signal.set_wakeup_fd(-1)
         if self._has_peers:
             self._traffic.lost_nodes.close()
         self._leases.close()
         self._traffic.close()
         self._instances.close()
-        if self._metrics is not None:
-            self._metrics.close()
-        if self._control is not None:
-            self._control.close()
-            if _identity(self._socket) == self._socket_id:
-                self._host.files.remove(self._socket)
+        if _identity(self._socket) == self._socket_id:
+            self._host.files.remove(self._socket)
 
     # --- event handlers
 
-    def _on_ready(self, fd: int, now: float) -> None:
-        if fd == self._wake_read:
-            try:
-                while os.read(self._wake_read, 4096):
-                    pass
-            except BlockingIOError:
-                pass
-            self._drain_inbox()
-        elif self._control is not None and fd in self._control:
-            self._control.handle(fd, now)
-        elif self._metrics is not None and fd in self._metrics:
-            self._metrics.handle(fd, now)
+    def _schedule_tick(self) -> None:
+        self._tick_at = self._host.clock.monotonic() + TICK_INTERVAL
+        self._loop.call_later(TICK_INTERVAL, self._tick)
 
-    def _tick(self, now: float) -> None:
-        if self._pid_watcher.needs_polling:
-            for key in self._pid_watcher.poll_exited():
-                self._on_exit(key, now)
-        self._drain_inbox()
+    def _tick(self) -> None:
+        try:
+            self._drain_inbox()
+        finally:
+            self._schedule_tick()
+        now = self._host.clock.monotonic()
         self._machine.tick(now)
+        self._flush_decisions()
         for alias, is_settled in self._aliases.results(now).items():
             if is_settled:
                 self._leases.renew(alias)
             else:
                 self._leases.revoke(alias)
-        for listener in (self._control, self._metrics):
-            if listener is not None:
-                listener.expire(now)
+        self._scan(now)
+
+    def _on_loop_error(self, _: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+        error = context.get("exception")
+        details = "".join(traceback.format_exception(error)) if error else context["message"]
+        self._log_once(f"Unexpected error in the event loop\n{details}")
 
     def _scan(self, now: float) -> None:
         """Poll the socket path, the records and the pid files for changes, and renew the sentinel's own lease."""
-        if self._socket_id != _identity(self._socket) and not self._stopping:
+        if self._socket_id != _identity(self._socket):
             self._restore_socket()
         if self._record_dir_id != _identity_and_time(self._record_dir) or now >= self._reload_at:
             self._reload_records(now)
@@ -287,18 +239,19 @@ class Sentinel:
             return "the traffic loop has exited"
         return None if self._reporter.is_alive() else "the failure reporting thread has exited"
 
-    def _on_exit(self, key: ProcessKey, now: float) -> None:
-        self._machine.on_exit(key, now)
+    def _on_exit(self, key: ProcessKey) -> None:
+        self._machine.on_exit(key, self._host.clock.monotonic())
         self._instances.note_exit(key.instance)
         self._leases.revoke(key.instance)
         self._scheduler.remove(key.instance)
+        self._flush_decisions()
 
     # --- messages from worker threads
 
     def _post(self, item: CheckResult | IncidentOutcome | None) -> None:
         """Queue a message and wake the event loop. Called from worker threads."""
         self._inbox.append(item)
-        self._wake()
+        self._loop.call_soon_threadsafe(self._drain_inbox)
 
     def _post_check(self, result: CheckResult | None) -> None:
         """Queue a check result from a worker thread. Wake the event loop unless a healthy instance stayed healthy."""
@@ -312,17 +265,12 @@ class Sentinel:
             or tracked.failed_checks
             or tracked.left_to_monitors
         ):
-            self._wake()
-
-    def _wake(self) -> None:
-        try:
-            os.write(self._wake_write, b"\0")
-        except BlockingIOError:
-            # The pipe is full, so a wakeup is already pending.
-            pass
+            self._loop.call_soon_threadsafe(self._drain_inbox)
 
     def _drain_inbox(self) -> None:
         now = self._host.clock.monotonic()
+        if now > self._tick_at + STALL_THRESHOLD:
+            self._on_stall(now)
         while self._inbox:
             item = self._inbox.popleft()
             if item is None:
@@ -333,12 +281,13 @@ class Sentinel:
                 known = self._watched.get(item.key.instance)
                 if known is not None and ProcessKey.of(known) == item.key:
                     self._pid_watcher.drop(item.key)
-                    self._on_exit(item.key, now)
+                    self._on_exit(item.key)
             else:
                 self._machine.on_check(
                     item.key, item.started, now, item.detail, timed_out=item.timed_out, check_timeout=item.check_timeout
                 )
                 self._update_lease(item, now)
+        self._flush_decisions()
 
     def _update_lease(self, result: CheckResult, now: float) -> None:
         instance = result.key.instance
@@ -380,7 +329,10 @@ class Sentinel:
         machine = self._machine
         while machine.reports:
             incident = machine.reports.pop(0)
-            self._reporter.put(incident)
+            if self._uses_pid_file(incident.key.instance):
+                self._loop.call_later(CIB_SYNC_DELAY, self._reporter.put, incident)
+            else:
+                self._reporter.put(incident)
             if all(entry.incident is not incident for entry in self._entries):
                 self._entries.append(ReportEntry(self._host.clock.time(), incident))
         while machine.notices:
@@ -422,9 +374,11 @@ class Sentinel:
             if known is not None:
                 self._pid_watcher.drop(ProcessKey.of(known))
             self._scheduler.remove(record.instance)
-            is_alive = self._pid_watcher.add(key)
-            if not is_alive:
-                self._machine.on_exit(key, now)
+            try:
+                if not self._pid_watcher.add(key):
+                    self._on_exit(key)
+            except OSError as error:
+                self._log.warning(f"{record.instance}: only a check or a monitor will notice an exit: {error}")
         tracked = self._machine.instances[record.instance]
         if record.agent and not tracked.dead and not tracked.reported:
             self._scheduler.add(
@@ -490,7 +444,7 @@ class Sentinel:
     def _open_control_socket(self) -> None:
         listener = server.listen_unix(self._socket)
         self._socket_id = _identity(self._socket)
-        self._control = PolledServer(self._poll, listener, server.has_line, self._handle_request)
+        self._control = self._loop.create_task(server.serve(listener, server.has_line, self._handle_request))
 
     def _restore_socket(self) -> None:
         """Recreate the control socket after it or its directory was deleted. Shut down if another sentinel owns it."""
@@ -499,11 +453,11 @@ class Sentinel:
             previous = self._control
             self._open_control_socket()
             if previous is not None:
-                previous.close()
+                previous.cancel()
             self._log.warning(f"{self._socket} was deleted and has been recreated")
         except SocketInUseError:
             self._log.error(f"Exiting: another sentinel is listening on {self._socket}")
-            self._stopping = True
+            self.request_stop()
             self._failed = True
         except OSError as error:
             self._log_once(f"{self._socket} was deleted and cannot be recreated: {error.strerror}")

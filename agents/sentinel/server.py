@@ -1,144 +1,70 @@
-"""A non-blocking server for the control socket and the metrics endpoint, with one request per connection.
+"""The servers of the control socket and of the metrics, which answer one request per connection in the event loop.
 
 The HTTP server of prometheus_client is not used, because it starts a thread for every client and has no timeout.
 """
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import os
-import select
 import socket
 import stat
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from typing import cast
 
 from quorate.lib.system.addresses import family
 
 # Seconds until a client is disconnected.
 CLIENT_TIMEOUT = 1.0
-# Further clients wait in the listen backlog.
-MAX_CLIENTS = 16
 # The maximum size of a request, in bytes.
 MAX_REQUEST_SIZE = 4096
+# Any host may reach the metrics, and must not use up the sentinel's file descriptors. Further clients are disconnected.
+MAX_TCP_CLIENTS = 16
 
 
 class SocketInUseError(Exception):
     """Another process is listening on the socket."""
 
 
-@dataclass
-class Client:
-    """A connection with its expiry time, the request received so far and the part of the response not yet sent."""
+async def serve(
+    listener: socket.socket, is_complete: Callable[[bytes], bool], respond: Callable[[bytes], bytes]
+) -> None:
+    """Answer the clients of *listener* until the task is cancelled, and then close *listener*.
 
-    connection: socket.socket
-    expires_at: float
-    request: bytes = b""
-    response: bytes = b""
-
-
-class PolledServer:
-    """A listening socket that is driven by the caller's poll loop.
-
-    *is_complete* returns whether a request has been fully received, and *respond* returns its response. The loop must
-    call :meth:`handle` for each ready descriptor that is ``in`` the server, and :meth:`expire` periodically.
+    *is_complete* returns whether a request has been fully received, and *respond* returns its response.
     """
+    loop = asyncio.get_running_loop()
+    is_tcp = listener.family != socket.AF_UNIX
+    clients: set[asyncio.Protocol] = set()
 
-    def __init__(
-        self,
-        poll: select.poll,
-        listener: socket.socket,
-        is_complete: Callable[[bytes], bool],
-        respond: Callable[[bytes], bytes],
-    ) -> None:
-        self._poll = poll
-        self._listener = listener
-        self._is_complete = is_complete
-        self._respond = respond
-        self._clients: dict[int, Client] = {}
-        self._accepting = False
-        listener.setblocking(False)
-        self._resume_accepting()
+    # A protocol's callbacks run before the timers that are due. So unlike a stream with asyncio.timeout(), a request
+    # that arrived while the sentinel was stalled is still answered.
+    class Client(asyncio.Protocol):
+        def connection_made(self, transport: asyncio.BaseTransport) -> None:
+            self._transport = cast("asyncio.Transport", transport)
+            self._request = b""
+            self._timeout = loop.call_later(CLIENT_TIMEOUT, self._transport.abort)
+            if is_tcp and len(clients) >= MAX_TCP_CLIENTS:
+                self._transport.abort()
+            else:
+                clients.add(self)
 
-    def __contains__(self, fd: int) -> bool:
-        return fd == self._listener.fileno() or fd in self._clients
+        def data_received(self, data: bytes) -> None:
+            self._request += data
+            if len(self._request) > MAX_REQUEST_SIZE:
+                self._transport.abort()
+            elif is_complete(self._request):
+                self._transport.write(respond(self._request))
+                self._transport.close()
 
-    @property
-    def busy(self) -> bool:
-        return bool(self._clients)
+        def connection_lost(self, _: Exception | None) -> None:
+            self._timeout.cancel()
+            clients.discard(self)
 
-    def handle(self, fd: int, now: float) -> None:
-        """Handle an event on *fd*. A descriptor that has since been closed is ignored."""
-        if fd == self._listener.fileno():
-            self._accept(now)
-        elif fd in self._clients:
-            client = self._clients[fd]
-            try:
-                self._serve(fd, client)
-            except BlockingIOError:
-                pass
-            except OSError:
-                self._disconnect(fd)
-
-    def expire(self, now: float) -> None:
-        """Disconnect clients that have timed out, and resume accepting if below the limit."""
-        for fd, client in list(self._clients.items()):
-            if client.expires_at <= now:
-                self._disconnect(fd)
-        if len(self._clients) < MAX_CLIENTS:
-            self._resume_accepting()
-
-    def close(self) -> None:
-        for fd in list(self._clients):
-            self._disconnect(fd)
-        if self._accepting:
-            self._poll.unregister(self._listener.fileno())
-            self._accepting = False
-        self._listener.close()
-
-    def _resume_accepting(self) -> None:
-        if not self._accepting:
-            self._poll.register(self._listener.fileno(), select.POLLIN)
-            self._accepting = True
-
-    def _accept(self, now: float) -> None:
-        while len(self._clients) < MAX_CLIENTS:
-            try:
-                connection, _ = self._listener.accept()
-            except (BlockingIOError, ConnectionAbortedError):
-                return
-            except OSError:
-                # This process is out of file descriptors, so stop accepting connections until the next expire().
-                break
-            connection.setblocking(False)
-            fd = connection.fileno()
-            self._clients[fd] = Client(connection, now + CLIENT_TIMEOUT)
-            self._poll.register(fd, select.POLLIN)
-        self._poll.unregister(self._listener.fileno())
-        self._accepting = False
-
-    def _serve(self, fd: int, client: Client) -> None:
-        if not client.response:
-            data = client.connection.recv(MAX_REQUEST_SIZE)
-            client.request += data
-            if not data or len(client.request) > MAX_REQUEST_SIZE:
-                self._disconnect(fd)
-                return
-            if not self._is_complete(client.request):
-                return
-            client.response = self._respond(client.request)
-            self._poll.modify(fd, select.POLLOUT)
-        sent = client.connection.send(client.response)
-        client.response = client.response[sent:]
-        if not client.response:
-            self._disconnect(fd)
-
-    def _disconnect(self, fd: int) -> None:
-        client = self._clients.pop(fd)
-        self._poll.unregister(fd)
-        client.connection.close()
-        self._resume_accepting()
+    server = await loop.create_server(Client, sock=listener, backlog=MAX_TCP_CLIENTS if is_tcp else 64)
+    await server.serve_forever()
 
 
 def listen_unix(path: str) -> socket.socket:
@@ -183,16 +109,9 @@ def _remove_stale_socket(path: str) -> None:
 
 
 def listen_tcp(address: str, port: int) -> socket.socket:
-    """Listen at *port* of the numeric *address*. Raises OSError."""
-    listener = socket.socket(family(address), socket.SOCK_STREAM)
-    try:
-        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        listener.bind((address, port))
-        listener.listen(64)
-    except BaseException:
-        listener.close()
-        raise
-    return listener
+    """Listen at *port* of the numeric *address*. "::" includes IPv4. Raises OSError."""
+    is_dual_stack = address == "::" and socket.has_dualstack_ipv6()
+    return socket.create_server((address, port), family=family(address), dualstack_ipv6=is_dual_stack)
 
 
 def has_line(request: bytes) -> bool:

@@ -169,7 +169,8 @@ class Node:
         new.write_text(cib(*[(name, operations) for name in names], **settings))
         new.rename(self.cib_file)
 
-    def start(self, *options: str, wait: bool = True) -> subprocess.Popen[bytes]:
+    def start(self, *options: str, wait: bool = True, prelude: str = "") -> subprocess.Popen[bytes]:
+        """Start the daemon with *options*. Its process first runs the Python code *prelude*."""
         corosync_conf = self.bin / "corosync.conf"
         corosync_conf.write_text("key: shared by all test nodes\n")
         code = (
@@ -178,6 +179,7 @@ class Node:
             "from quorate.agents.sentinel.main import run\n"
             "from quorate.agents.sentinel.observe import exchange\n"
             f"exchange.COROSYNC_CONF = {str(corosync_conf)!r}\n"
+            f"{prelude}\n"
             "def load(name):\n"
             "    from tests.support.sentinel_node import load\n"
             "    return load(name)\n"

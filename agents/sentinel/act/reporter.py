@@ -10,21 +10,13 @@ import traceback
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from enum import StrEnum
-from queue import Empty, SimpleQueue
-from typing import TYPE_CHECKING
+from queue import SimpleQueue
 from xml.etree import ElementTree
 
 from quorate.agents.sentinel.decide.state_machine import Incident
 from quorate.agents.sentinel.pacemaker import Cluster, report_veto
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.ocf import Log
-
-if TYPE_CHECKING:
-    from quorate.lib.system.host import Clock
-
-# Seconds to wait before reading the CIB for a non-Quorate resource, whose agent does not announce a planned stop.
-# Pacemaker records the stop as pending before it begins, but the local CIB can lag by this much.
-CIB_SYNC_DELAY = 0.3
 
 
 class OutcomeKind(StrEnum):
@@ -49,25 +41,20 @@ class Reporter:
 
     Args:
         is_current: Called just before reporting. Returns whether the failed process is still registered.
-        needs_delay: Returns whether to wait CIB_SYNC_DELAY before handling the incident.
         on_outcome: Receives exactly one Outcome per incident.
     """
 
     def __init__(
         self,
         cluster: Cluster,
-        clock: Clock,
         log: Log,
         *,
         is_current: Callable[[Incident], bool],
-        needs_delay: Callable[[Incident], bool],
         on_outcome: Callable[[IncidentOutcome], object],
     ) -> None:
         self._cluster = cluster
-        self._clock = clock
         self._log = log
         self._is_current = is_current
-        self._needs_delay = needs_delay
         self._on_outcome = on_outcome
         self._queue: SimpleQueue[Incident] = SimpleQueue()
         self._last_error = ""
@@ -83,35 +70,11 @@ class Reporter:
         return self._thread.is_alive()
 
     def _run(self) -> None:
-        delayed: list[tuple[float, Incident]] = []
         while True:
-            ready = []
-            for incident in self._next_batch(self._queue_timeout(delayed)):
-                if self._needs_delay(incident):
-                    delayed.append((self._clock.monotonic() + CIB_SYNC_DELAY, incident))
-                else:
-                    ready.append(incident)
-            now = self._clock.monotonic()
-            ready += [incident for due, incident in delayed if due <= now]
-            delayed = [(due, incident) for due, incident in delayed if due > now]
-            if ready:
-                self.handle(ready)
-
-    def _queue_timeout(self, delayed: list[tuple[float, Incident]]) -> float | None:
-        """Return how many seconds to wait for the next incident, or None to wait indefinitely."""
-        if delayed:
-            return max(0.0, min(due for due, _ in delayed) - self._clock.monotonic())
-        return None
-
-    def _next_batch(self, timeout: float | None) -> list[Incident]:
-        """Wait up to *timeout* seconds for an incident, then return all queued ones."""
-        batch: list[Incident] = []
-        try:
-            batch.append(self._queue.get(timeout=timeout))
-            while True:
-                batch.append(self._queue.get_nowait())
-        except Empty:
-            return batch
+            batch = [self._queue.get()]
+            while not self._queue.empty():
+                batch.append(self._queue.get())
+            self.handle(batch)
 
     def _log_once(self, message: str) -> None:
         """Log an error unless it repeats the previous one."""

@@ -16,6 +16,7 @@ import pytest
 
 from quorate.agents.sentinel import main
 from quorate.agents.sentinel.act.health_lease import LEASE_DURATION
+from quorate.agents.sentinel.daemon import CIB_SYNC_DELAY
 from quorate.agents.sentinel.options import Options, parse_options
 from quorate.lib.ocf.agent import Agent
 from tests.support.matrix import slow_after
@@ -185,6 +186,16 @@ def test_deleting_the_record_stops_a_queued_report(node: Node) -> None:
     until(lambda: node.status()["reports"][0]["outcome"] != "pending")
     assert_no_new_reports(node, 0.3)
     assert node.reported() == []
+
+
+def test_health_check_notices_an_exit_without_a_pidfd(node: Node) -> None:
+    node.cluster("a")
+    node.start(prelude="from quorate.lib.system import pidfd; pidfd._PIDFD_OPEN = -1")
+    child = node.child()
+    node.register("a", child.pid)
+    until(lambda: node.logged("only a check or a monitor will notice an exit"))
+    child.kill()
+    until(node.reported)
 
 
 def test_suspended_process_is_reported(node: Node) -> None:
@@ -501,8 +512,10 @@ def test_a_foreign_resource_is_known_by_its_pid_file(node: Node) -> None:
     pid_file.write_text(f"{child.pid}\n")
     until(lambda: node.state("proxy") == "alive")
     assert node.status()["watched"][0]["agent"] == ""
+    killed_at = time.monotonic()
     child.kill()
     until(node.reported)
+    assert time.monotonic() - killed_at >= CIB_SYNC_DELAY
     assert node.reported() == ["--fail -r proxy -N n1"]
     # After a restart, a planned stop is recognised from the pending operation.
     second = node.child()

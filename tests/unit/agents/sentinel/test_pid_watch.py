@@ -1,12 +1,12 @@
-"""Detection of real process exits, with and without pidfd."""
+"""Detection of real process exits."""
 
 from __future__ import annotations
 
-import errno
+import asyncio
 import os
-import select
 import subprocess
 from collections.abc import Iterator
+from contextlib import closing
 
 import pytest
 
@@ -36,45 +36,65 @@ def child(children: list[subprocess.Popen[bytes]], name: str = "a") -> ProcessKe
     return ProcessKey(name, process.pid, found.start)
 
 
-def test_exit_is_returned_once(children: list[subprocess.Popen[bytes]]) -> None:
-    poll = select.poll()
-    watcher = PidWatcher(HOST, poll)
+@pytest.fixture
+def loop() -> Iterator[asyncio.AbstractEventLoop]:
+    with closing(asyncio.new_event_loop()) as created:
+        yield created
+
+
+@pytest.fixture
+def exited() -> list[ProcessKey]:
+    return []
+
+
+@pytest.fixture
+def watcher(loop: asyncio.AbstractEventLoop, exited: list[ProcessKey]) -> PidWatcher:
+    return PidWatcher(HOST, loop, exited.append)
+
+
+def kill(process: subprocess.Popen[bytes]) -> None:
+    """Leave a zombie, which counts as exited."""
+    process.kill()
+    os.waitid(os.P_PID, process.pid, os.WEXITED | os.WNOWAIT)
+
+
+def test_exit_is_passed_on_once(
+    children: list[subprocess.Popen[bytes]],
+    watcher: PidWatcher,
+    loop: asyncio.AbstractEventLoop,
+    exited: list[ProcessKey],
+) -> None:
     first = child(children, "a")
     second = child(children, "b")
     assert watcher.add(first)
     assert watcher.add(second)
-    assert not watcher.needs_polling
-    assert poll.poll(0) == []
-    children[0].kill()
-    [(fd, _)] = poll.poll(5000)
-    assert fd in watcher
-    # An unreaped zombie counts as exited.
-    assert watcher.exited([fd]) == [first]
-    assert watcher.exited([fd]) == []
-    assert fd not in watcher
-    assert poll.poll(0) == []
+    kill(children[0])
+    loop.run_until_complete(asyncio.sleep(0.05))
+    assert exited == [first]
+    watcher.drop(second)
 
 
-def test_stale_event_for_a_reused_descriptor_is_ignored(children: list[subprocess.Popen[bytes]]) -> None:
-    poll = select.poll()
-    watcher = PidWatcher(HOST, poll)
+def test_stale_event_for_a_reused_descriptor_is_ignored(
+    children: list[subprocess.Popen[bytes]],
+    watcher: PidWatcher,
+    loop: asyncio.AbstractEventLoop,
+    exited: list[ProcessKey],
+) -> None:
     first = child(children, "a")
-    watcher.add(first)
-    children[0].kill()
-    [(fd, _)] = poll.poll(5000)
-    # Before the event is handled, the first process is dropped and its descriptor number is reused.
-    watcher.drop(first)
     second = child(children, "b")
-    watcher.add(second)
-    assert fd in watcher
-    assert watcher.exited([fd]) == []
-    children[1].kill()
-    assert [fd for fd, _ in poll.poll(5000)] == [fd]
-    assert watcher.exited([fd]) == [second]
+    watcher.add(first)
+    kill(children[0])
+    # Before the event is handled, the first process is dropped and its descriptor number is reused.
+    loop.call_soon(watcher.drop, first)
+    loop.call_soon(watcher.add, second)
+    loop.run_until_complete(asyncio.sleep(0.05))
+    assert exited == []
+    kill(children[1])
+    loop.run_until_complete(asyncio.sleep(0.05))
+    assert exited == [second]
 
 
-def test_a_process_that_is_gone_is_not_added(children: list[subprocess.Popen[bytes]]) -> None:
-    watcher = PidWatcher(HOST, select.poll())
+def test_a_process_that_is_gone_is_not_added(children: list[subprocess.Popen[bytes]], watcher: PidWatcher) -> None:
     before = len(os.listdir("/proc/self/fd"))
     key = child(children)
     children[0].kill()
@@ -85,8 +105,7 @@ def test_a_process_that_is_gone_is_not_added(children: list[subprocess.Popen[byt
     assert len(os.listdir("/proc/self/fd")) == before
 
 
-def test_a_reused_pid_is_not_the_recorded_process(children: list[subprocess.Popen[bytes]]) -> None:
-    watcher = PidWatcher(HOST, select.poll())
+def test_a_reused_pid_is_not_the_recorded_process(children: list[subprocess.Popen[bytes]], watcher: PidWatcher) -> None:
     key = child(children)
     before = len(os.listdir("/proc/self/fd"))
     assert not watcher.add(ProcessKey(key.instance, key.pid, key.start - 1))
@@ -94,7 +113,7 @@ def test_a_reused_pid_is_not_the_recorded_process(children: list[subprocess.Pope
 
 
 def test_a_pid_that_is_reused_while_the_descriptor_is_opened(
-    children: list[subprocess.Popen[bytes]], monkeypatch: pytest.MonkeyPatch
+    children: list[subprocess.Popen[bytes]], watcher: PidWatcher, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The pidfd may refer to a new process, so the identity must be checked after opening it."""
     first = child(children)
@@ -107,37 +126,10 @@ def test_a_pid_that_is_reused_while_the_descriptor_is_opened(
         return open_process(second.pid)
 
     monkeypatch.setattr(pidfd, "open_process", late)
-    assert not PidWatcher(HOST, select.poll()).add(first)
+    assert not watcher.add(first)
 
 
-def _refuse(error: int) -> int:
-    raise OSError(error, os.strerror(error))
-
-
-@pytest.mark.parametrize("error", [errno.ENOSYS, errno.EPERM, errno.EMFILE])
-def test_polling_is_the_fallback_without_pidfd(
-    error: int, children: list[subprocess.Popen[bytes]], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    poll = select.poll()
-    monkeypatch.setattr(pidfd, "open_process", lambda pid: _refuse(error))
-    watcher = PidWatcher(HOST, poll)
-    key = child(children)
-    other = child(children)
-    assert watcher.add(key)
-    assert watcher.add(other)
-    assert watcher.needs_polling
-    assert watcher.poll_exited() == []
-    children[0].kill()
-    os.waitid(os.P_PID, children[0].pid, os.WEXITED | os.WNOWAIT)
-    assert watcher.poll_exited() == [key]
-    assert watcher.poll_exited() == []
-    watcher.drop(other)
-    assert not watcher.needs_polling
-    assert not watcher.add(key)
-
-
-def test_add_and_drop_are_idempotent(children: list[subprocess.Popen[bytes]]) -> None:
-    watcher = PidWatcher(HOST, select.poll())
+def test_add_and_drop_are_idempotent(children: list[subprocess.Popen[bytes]], watcher: PidWatcher) -> None:
     before = len(os.listdir("/proc/self/fd"))
     key = child(children)
     assert watcher.add(key)

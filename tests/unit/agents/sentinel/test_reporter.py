@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 
 import pytest
 
-from quorate.agents.sentinel.act.reporter import CIB_SYNC_DELAY, IncidentOutcome, Reporter
+from quorate.agents.sentinel.act.reporter import IncidentOutcome, Reporter
 from quorate.agents.sentinel.decide.state_machine import Incident, ProcessKey
-from quorate.lib.system.host import RealHost, Result
+from quorate.lib.system.host import Result
 from tests.support.calling import RecordingLog
 from tests.support.sentinel_node import STARTED, cib, operation
-from tests.support.waiting import until
 
 
 class FakeCluster:
@@ -42,16 +40,14 @@ class FakeCluster:
 class Harness:
     """A reporter and its outcomes."""
 
-    def __init__(self, text: str, *, is_current: bool = True, needs_delay: bool = False) -> None:
+    def __init__(self, text: str, *, is_current: bool = True) -> None:
         self.cluster = FakeCluster(text)
         self.log = RecordingLog()
         self.outcomes: list[IncidentOutcome] = []
         self.reporter = Reporter(
             self.cluster,  # type: ignore[arg-type]
-            RealHost().clock,
             self.log,
             is_current=lambda incident: is_current,
-            needs_delay=lambda incident: needs_delay,
             on_outcome=self.outcomes.append,
         )
 
@@ -131,13 +127,3 @@ def test_every_incident_gets_an_outcome_after_an_exception() -> None:
         answers = harness.handle(incident("a"), incident("b", cancelled=True))
         assert answers == [("failed", "ZeroDivisionError: oh", False), ("cancelled", "", False)]
     assert len(harness.log.lines[0].splitlines()) > 1
-
-
-def test_delayed_incident_waits_for_the_cib_to_sync() -> None:
-    harness = Harness(cib(("a", STARTED)), needs_delay=True)
-    harness.reporter.start()
-    started_at = time.monotonic()
-    harness.reporter.put(incident())
-    until(lambda: harness.outcomes)
-    assert time.monotonic() - started_at >= CIB_SYNC_DELAY
-    assert harness.outcomes[0].kind == "reported"

@@ -1,20 +1,21 @@
-"""The sentinel's non-blocking server, driven by a poll loop in the test."""
+"""The sentinel's servers, in an event loop that the test runs step by step."""
 
 from __future__ import annotations
 
+import asyncio
 import os
-import select
 import socket
+import time
 from collections.abc import Iterator
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
 import pytest
 
+from quorate.agents.sentinel import server
 from quorate.agents.sentinel.server import (
-    CLIENT_TIMEOUT,
-    MAX_CLIENTS,
     MAX_REQUEST_SIZE,
-    PolledServer,
+    MAX_TCP_CLIENTS,
     SocketInUseError,
     has_http_headers,
     has_line,
@@ -25,30 +26,32 @@ from quorate.agents.sentinel.server import (
 
 
 class Harness:
-    """A server and its poll loop."""
+    """A server and its event loop."""
 
     def __init__(self, listener: socket.socket) -> None:
-        self.poll = select.poll()
+        self.loop = asyncio.new_event_loop()
+        self.errors: list[dict[str, object]] = []
+        self.loop.set_exception_handler(lambda _, context: self.errors.append(context))
         self.requests: list[bytes] = []
         self.response = b"ok\n"
-        self.server = PolledServer(self.poll, listener, has_line, self.respond)
+        self.task = self.loop.create_task(server.serve(listener, has_line, self.respond))
+        self.run_pending()
 
     def respond(self, request: bytes) -> bytes:
         self.requests.append(request)
         return self.response
 
-    def run_pending(self, now: float = 0.0) -> int:
-        """Handle all pending events and return their number."""
-        count = 0
-        for _ in range(100):
-            events = self.poll.poll(20)
-            if not events:
-                return count
-            count += len(events)
-            for fd, _ in events:
-                assert fd in self.server
-                self.server.handle(fd, now)
-        raise AssertionError("the loop spins")
+    def run_pending(self) -> None:
+        for _ in range(10):
+            self.loop.run_until_complete(asyncio.sleep(0))
+
+    def close(self) -> None:
+        self.run_pending()
+        self.task.cancel()
+        with suppress(asyncio.CancelledError):
+            self.loop.run_until_complete(self.task)
+        self.loop.close()
+        assert self.errors == []
 
 
 @pytest.fixture
@@ -56,12 +59,15 @@ def path(tmp_path: Path) -> str:
     return str(tmp_path / "sock")
 
 
+@pytest.fixture(autouse=True)
+def _patient_server(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(server, "CLIENT_TIMEOUT", 60.0)
+
+
 @pytest.fixture
 def harness(path: str) -> Iterator[Harness]:
-    harness = Harness(listen_unix(path))
-    yield harness
-    harness.server.close()
-    assert harness.poll.poll(0) == []
+    with closing(Harness(listen_unix(path))) as harness:
+        yield harness
 
 
 def client(path: str) -> socket.socket:
@@ -78,7 +84,6 @@ def test_a_request_is_answered_and_the_connection_closed(harness: Harness, path:
         assert connection.recv(100) == b"ok\n"
         assert connection.recv(100) == b""
     assert harness.requests == [b"ping\n"]
-    assert not harness.server.busy
     assert os.stat(path).st_mode & 0o777 == 0o600
 
 
@@ -96,95 +101,84 @@ def test_a_long_answer_is_sent_as_the_client_reads(harness: Harness, path: str) 
     got = b""
     with client(path) as connection:
         connection.sendall(b"status\n")
-        connection.setblocking(False)
-        while True:
-            for fd, _ in harness.poll.poll(0):
-                harness.server.handle(fd, 0.0)
-            try:
-                chunk = connection.recv(1 << 20)
-            except BlockingIOError:
-                continue
-            if not chunk:
-                break
+        harness.run_pending()
+        while chunk := connection.recv(1 << 20):
             got += chunk
+            harness.run_pending()
     assert got == harness.response
 
 
-def test_idle_client_times_out(harness: Harness, path: str) -> None:
+def test_idle_client_times_out(harness: Harness, path: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(server, "CLIENT_TIMEOUT", 0.05)
     with client(path) as connection, client(path) as reader:
         reader.sendall(b"half")
-        harness.run_pending(now=10.0)
-        harness.server.expire(10.0 + CLIENT_TIMEOUT - 0.01)
-        assert harness.server.busy
-        harness.server.expire(10.0 + CLIENT_TIMEOUT)
-        assert not harness.server.busy
+        harness.run_pending()
+        time.sleep(0.1)
+        harness.run_pending()
         assert connection.recv(1) == b""
         with pytest.raises(BrokenPipeError):
             reader.sendall(b"\n")
     assert harness.requests == []
 
 
+def test_request_that_arrives_during_a_stall_is_answered(
+    harness: Harness, path: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Otherwise the sentinel's monitor would fail on an overloaded node."""
+    with client(path) as connection:
+        harness.run_pending()
+        connection.sendall(b"ping\n")
+        monkeypatch.setattr(harness.loop, "time", lambda: time.monotonic() + 2 * server.CLIENT_TIMEOUT)
+        harness.run_pending()
+        assert connection.recv(10) == b"ok\n"
+
+
 def test_disconnected_or_oversized_client_is_dropped(harness: Harness, path: str) -> None:
+    before = len(os.listdir("/proc/self/fd"))
     client(path).close()
     with client(path) as connection:
         connection.sendall(b"x" * (2 * MAX_REQUEST_SIZE))
         harness.run_pending()
+        assert connection.recv(1) == b""
     with client(path) as gone:
         gone.sendall(b"status\n")
     harness.response = b"x" * 1_000_000
     harness.run_pending()
-    assert not harness.server.busy
+    assert len(os.listdir("/proc/self/fd")) <= before
 
 
-def test_clients_over_the_limit_wait(harness: Harness, path: str) -> None:
-    connections = [client(path) for _ in range(MAX_CLIENTS + 5)]
-    harness.run_pending(now=1.0)
-    for connection in connections:
-        connection.sendall(b"ping\n")
-    # Each finished client frees a slot for a waiting one.
-    harness.run_pending(now=1.0)
-    assert len(harness.requests) == MAX_CLIENTS + 5
-    for connection in connections:
-        assert connection.recv(10) == b"ok\n"
-        connection.close()
-
-
-def test_idle_clients_cannot_block_the_server(harness: Harness, path: str) -> None:
-    idle = [client(path) for _ in range(MAX_CLIENTS)]
-    harness.run_pending(now=1.0)
-    late = client(path)
-    late.sendall(b"ping\n")
-    harness.run_pending(now=1.5)
-    assert harness.requests == []
-    harness.server.expire(1.0 + CLIENT_TIMEOUT)
-    harness.run_pending(now=2.1)
-    assert late.recv(10) == b"ok\n"
-    for connection in (*idle, late):
-        connection.close()
-
-
-def test_event_for_an_unknown_descriptor_is_ignored(harness: Harness, path: str) -> None:
-    with client(path):
-        for fd, _ in harness.poll.poll(100):
-            harness.server.handle(fd, 0.0)
-        harness.server.expire(99.0)
-        harness.server.handle(9999, 0.0)
-    assert 9999 not in harness.server
-
-
-def test_without_descriptors_the_loop_does_not_spin(
-    harness: Harness, path: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    with client(path) as connection:
-        with monkeypatch.context() as patch:
-            patch.setattr(
-                socket.socket, "accept", lambda self: (_ for _ in ()).throw(OSError(24, "Too many open files"))
-            )
-            assert harness.run_pending() == 1
-        harness.server.expire(1.0)
-        connection.sendall(b"ping\n")
+def test_idle_clients_cannot_block_the_control_socket(harness: Harness, path: str) -> None:
+    with ExitStack() as stack:
+        *_, last = [stack.enter_context(client(path)) for _ in range(MAX_TCP_CLIENTS + 5)]
         harness.run_pending()
-        assert connection.recv(10) == b"ok\n"
+        last.sendall(b"ping\n")
+        harness.run_pending()
+        assert last.recv(10) == b"ok\n"
+
+
+def test_tcp_clients_over_the_limit_are_disconnected() -> None:
+    listener = listen_tcp("127.0.0.1", 0)
+    with closing(Harness(listener)) as harness, ExitStack() as stack:
+
+        def connect() -> socket.socket:
+            connection = stack.enter_context(socket.create_connection(listener.getsockname(), 10))
+            harness.run_pending()
+            return connection
+
+        first, *_, last = [connect() for _ in range(MAX_TCP_CLIENTS + 1)]
+        assert last.recv(1) == b""
+        first.close()
+        harness.run_pending()
+        later = connect()
+        later.sendall(b"ping\n")
+        harness.run_pending()
+        assert later.recv(10) == b"ok\n"
+
+
+def test_cancelled_server_closes_its_socket(harness: Harness, path: str) -> None:
+    harness.task.cancel()
+    harness.run_pending()
+    listen_unix(path).close()
 
 
 # --- listening sockets
