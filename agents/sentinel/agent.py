@@ -40,7 +40,6 @@ def parse_watch(text: str) -> dict[str, str]:
 def parse_ports(text: str) -> list[int]:
     """Parse a list of ports such as ``25672 4369``, ignoring ``0``. Raises OcfError(ERR_CONFIGURED)."""
     entries = text.split()
-    # The iptables multiport match accepts at most 15 ports.
     if len(entries) > 15 or not all(entry.isdecimal() and len(entry) <= 5 and int(entry) < 65536 for entry in entries):
         raise OcfError(ERR_CONFIGURED, f"Parameter isolated_ports must contain up to 15 ports, not '{text}'")
     return [port for port in map(int, entries) if port]
@@ -109,7 +108,7 @@ class Sentinel(Filtered):
             "isolated_ports",
             default="25672 4369",
             shortdesc="Ports to block for lost nodes",
-            longdesc="TCP ports, separated by spaces, on which iptables rejects traffic to and from a lost node until "
+            longdesc="TCP ports, separated by spaces, on which nftables rejects traffic to and from a lost node until "
             "it rejoins, for at most a minute. The default is RabbitMQ's distribution and epmd ports: a broker would "
             "otherwise try to reach the node for 7 s, and pause if it detected a partial partition. 0 disables this.",
         ),

@@ -174,8 +174,6 @@ class Sentinel:
 
     def close(self) -> None:
         """Remove firewall rules, health leases and the control socket."""
-        if self._has_peers:
-            self._traffic.lost_nodes.close()
         self._leases.close()
         self._traffic.close()
         self._instances.close()

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
 
-from quorate.agents.sentinel.act.bans import Blocker, Blocks, Sessions
+from quorate.agents.sentinel.act.bans import Blocker, Blocks, Endpoints, Sessions
 from quorate.agents.sentinel.act.client_resets import ClientResets
 from quorate.agents.sentinel.background import Tasks
 from quorate.agents.sentinel.decide.majority import Judgement
@@ -14,10 +13,6 @@ from quorate.agents.sentinel.instances import Instances, TrafficView
 from quorate.agents.sentinel.observe.exchange import Exchange
 from quorate.agents.sentinel.observe.plans import CACHE
 from quorate.agents.sentinel.pacemaker import Cluster
-from quorate.lib.ocf import Log
-
-if TYPE_CHECKING:
-    from quorate.lib.system.host import Host
 
 RESET_RULES_INTERVAL = 3.0
 KEYSTONE = "keystone"
@@ -27,12 +22,12 @@ class Enforcer:
     """Applies each view of the traffic loop to this node. Not thread-safe. Commands run in the background."""
 
     def __init__(
-        self, host: Host, log: Log, cluster: Cluster, *, tasks: Tasks, instances: Instances, exchange: Exchange
+        self, cluster: Cluster, blocker: Blocker, *, tasks: Tasks, instances: Instances, exchange: Exchange
     ) -> None:
         self._tasks = tasks
         self._instances = instances
         self._exchange = exchange
-        self._blocker = Blocker(host, cluster, log, tasks)
+        self._blocker = blocker
         self._resets = ClientResets(cluster, exchange.key, cluster.known_node, exchange.port)
 
     def blocked_services(self, judgement: Judgement) -> frozenset[str]:
@@ -44,13 +39,13 @@ class Enforcer:
             if service in engines and self._blocker.is_blocked(self._exchange.addresses[node], engines[service])
         )
 
-    def act(self, view: TrafficView) -> None:
+    def act(self, view: TrafficView, lost: Endpoints) -> None:
         """Apply the decisions in *view*: block and disconnect banned peers, and reset the clients of withdrawn nodes.
 
-        Also kill this node's own members that are banned.
+        Also kill this node's own members that are banned, and block the *lost* endpoints.
         """
         banned = self._banned_peers(view.judgement)
-        self._blocker.update(self._blocks(view))
+        self._blocker.update(self._blocks(view, lost))
         self._blocker.retry_flushes(self._exchange.addresses.values())
         self._blocker.cut_off(view.situation, banned, self._instances.engines(), self._exchange.addresses)
         for ban in view.judgement.bans_in_force().values():
@@ -75,7 +70,7 @@ class Enforcer:
         nodes = {finding.node for finding in view.findings if finding.service in (WHOLE_NODE, *services)}
         return [address for node, address in self._exchange.addresses.items() if node in nodes]
 
-    def _blocks(self, view: TrafficView) -> Blocks:
+    def _blocks(self, view: TrafficView, lost: Endpoints) -> Blocks:
         engines = self._instances.engines()
         cache_port = self._instances.cache_port()
         broker_ports = [
@@ -91,6 +86,7 @@ class Enforcer:
                 if service in engines
                 for port in engines[service].replication_ports
             ),
+            lost=lost,
             caches=frozenset((address, cache_port) for address in self._withdrawn_peers(view, CACHE) if cache_port),
             clients=frozenset((address, port) for address in self._withdrawn_peers(view) for port in refused),
         )

@@ -22,7 +22,7 @@ class Options:
         peers: The address of each node, including this one.
         pid_files: The pid file by resource id, for resources that use other OCF providers.
         readiness_port: The UDP port on which the peers exchange their reports, or 0.
-        isolated_ports: The comma-separated TCP ports on which lost nodes are blocked.
+        isolated_ports: The TCP ports on which lost nodes are blocked.
         reports_only: Whether cut-offs and evictions are only reported.
         time_scale: The factor for the times of :mod:`.decide.rule`.
         metrics_port: The TCP port on *metrics_address* for Prometheus, or 0.
@@ -33,7 +33,7 @@ class Options:
     peers: Mapping[str, str] = field(default_factory=dict)
     pid_files: Mapping[str, str] = field(default_factory=dict)
     readiness_port: int = 0
-    isolated_ports: str = ""
+    isolated_ports: tuple[int, ...] = ()
     reports_only: bool = False
     time_scale: int = 1
     metrics_port: int = 0
@@ -59,7 +59,7 @@ def parse_options(arguments: Sequence[str], *, run_dir: str = RUN_DIR) -> Option
         peers=dict(given.peer),
         pid_files=dict(given.watch),
         readiness_port=given.readiness,
-        isolated_ports=given.isolated or "",
+        isolated_ports=given.isolated or (),
         reports_only=given.report_only,
         time_scale=given.time_scale,
         metrics_port=given.metrics,
@@ -97,8 +97,8 @@ def port(text: str) -> int:
     return int(text)
 
 
-def port_list(text: str) -> str:
-    return ",".join(str(port(entry)) for entry in text.split(","))
+def port_list(text: str) -> tuple[int, ...]:
+    return tuple(map(port, text.split(",")))
 
 
 def ip_address(text: str) -> str:

@@ -17,8 +17,8 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from quorate.agents.sentinel.act.bans import Blocker, Blocks
 from quorate.agents.sentinel.act.decisions import Decisions
-from quorate.agents.sentinel.act.isolation import Isolation
 from quorate.agents.sentinel.act.lost_nodes import LostNodeHandler
 from quorate.agents.sentinel.address_keeper import AddressKeeper
 from quorate.agents.sentinel.background import Tasks
@@ -44,7 +44,7 @@ CALM_INTERVAL = 0.7
 SILENT_AFTER = 1.6
 """Seconds without a datagram after which a peer's measurements and votes no longer count."""
 PEER_BLOCK_TIMEOUT = 8.0
-"""The maximum seconds to wait until the peers have blocked a lost node.
+"""The maximum seconds to wait until all sentinels have blocked a lost node.
 
 Waiting longer is useless, because the brokers soon notice the loss by their own timeout.
 """
@@ -54,7 +54,7 @@ PEER_POLL_INTERVAL = 0.05
 class TrafficLoop:
     """The sentinel's traffic loop. Call :meth:`start` and later :meth:`close`.
 
-    Without peers or a readiness port, the loop decides nothing.
+    Without a readiness port, the loop only withdraws and blocks lost nodes.
     """
 
     def __init__(self, host: Host, log: Log, *, instances: Instances, cluster: Cluster, options: Options) -> None:
@@ -70,6 +70,7 @@ class TrafficLoop:
         self._is_closed = False
         self._last_error = ""
         self._tasks = Tasks(log, self.wake)
+        self._blocker = Blocker(host, cluster, log, self._tasks)
         self._sampler = Sampler(cluster, log, options.time_scale)
         self._planner = Planner(host, options.time_scale)
         self._decisions = Decisions(host, cluster, log, self._tasks, options.run_dir)
@@ -84,13 +85,13 @@ class TrafficLoop:
         self._exchange: Exchange | None = None
         self.lost_nodes = LostNodeHandler(
             self._peers,
-            Isolation(options.isolated_ports, cluster, log, self._peers.values()),
+            options.isolated_ports,
             cluster,
             log,
             options.instance,
             avoid=self.set_lost,
             on_absence=self.set_absent,
-            await_peers=self.await_blocks,
+            await_blocks=self.await_blocks,
         )
         instances.on_change = self.wake
 
@@ -127,6 +128,7 @@ class TrafficLoop:
             self._instances.configuration.refresh()
         exchange = self._exchange or self._connect()
         if exchange is None:
+            self._blocker.update(Blocks(lost=self.lost_nodes.blocks()))
             alone = Situation(now=now, node=self._cluster.known_node, nodes=(), reports={}, lost=self._lost)
             services = self._instances.configuration.settings.services
             withdrawn = readiness.withdrawn_pairs(alone, self._judgement, (), recent={}, services=services)
@@ -206,7 +208,7 @@ class TrafficLoop:
         situation, settings = view.situation, instances.configuration.settings
         self._log_changes(instances.view, view)
         instances.follow(view)
-        self._enforcer.act(view)
+        self._enforcer.act(view, self.lost_nodes.blocks())
         self._addresses.act(situation, view.judgement, settings.addresses, view.findings)
         for member in instances.members.values():
             if member.agent.name in view.judgement.to_confirm and not self._own.restriction:
@@ -247,7 +249,7 @@ class TrafficLoop:
             restriction=self._restriction(exchange, known),
             pardons=frozenset(service for service, at in self._pardons.items() if now - at < rule.WINDOW),
             holds=self._addresses.holds,
-            connected=self.lost_nodes.connected,
+            connected=self._connected(),
             # Drop this sentinel's own votes if its last decision is old, as it is after the sentinel has stalled.
             votes=self._own.votes if now - self._decided_at <= SILENT_AFTER else (),
         )
@@ -262,6 +264,9 @@ class TrafficLoop:
             lost=self._lost,
             eviction_obstacle=self._decisions.eviction_obstacle() if can_fence else "fencing is disabled",
         )
+
+    def _connected(self) -> frozenset[int]:
+        return self.lost_nodes.connected(self._blocker.attempted.lost)
 
     def _restriction(self, exchange: Exchange, known: Mapping[str, NodeReport]) -> str:
         if self._options.reports_only:
@@ -292,7 +297,7 @@ class TrafficLoop:
         self._links = Links(self._log, key, node)
         self._addresses = AddressKeeper(self._host, self._log, self._cluster, self._tasks)
         self._enforcer = Enforcer(
-            self._host, self._log, self._cluster, tasks=self._tasks, instances=self._instances, exchange=exchange
+            self._cluster, self._blocker, tasks=self._tasks, instances=self._instances, exchange=exchange
         )
         self._exchange = exchange
         return exchange
@@ -372,7 +377,7 @@ class TrafficLoop:
         self._request(change)
 
     def await_blocks(self, node_ids: frozenset[int]) -> None:
-        """Tell the peers that this node has blocked *node_ids*, and wait until they have too."""
+        """Wait until this node and its peers have blocked the lost nodes with these *node_ids*."""
         clock = self._host.clock
         started = clock.monotonic()
         while clock.monotonic() - started < PEER_BLOCK_TIMEOUT:
@@ -380,7 +385,8 @@ class TrafficLoop:
             clock.sleep(PEER_POLL_INTERVAL)
             situation = self._instances.view.situation
             reports = {**situation.silent, **situation.reports}
-            if not any(report.connected & node_ids for node, report in reports.items() if node not in self._absent):
+            connected = (report.connected for node, report in reports.items() if node not in self._absent)
+            if node_ids.isdisjoint(self._connected().union(*connected)):
                 return
         self._log.warning(f"Not all other sentinels have blocked a lost node within {PEER_BLOCK_TIMEOUT:g} s")
 

@@ -43,17 +43,18 @@ UNSUPPORTED_BROKERS = (
 LOST_NODE = f"""
 import socket, sys
 sys.path.insert(0, "/usr/lib/ocf/lib")
-from quorate.agents.sentinel.act.isolation import Isolation
+from quorate.agents.sentinel.act.bans import Blocks, ruleset
 from quorate.agents.sentinel.act.lost_nodes import LostNodeHandler
 from quorate.agents.sentinel.pacemaker import Cluster
 import logging as log
 peer = "{IPV6[1]}", 9100
 reachable = lambda: socket.socket(socket.AF_INET6).connect_ex(peer) == 0
-connection, isolation = socket.create_connection(peer), Isolation("9100", Cluster(), log)
-assert isolation.block("n2", peer[0]) and not reachable()
-LostNodeHandler(dict(), isolation, Cluster(), log)._close_connections("n2", peer[0])
+load = lambda blocks: Cluster().run(["nft", "-f", "-"], 10, stdin=ruleset(blocks)).rc == 0
+connection = socket.create_connection(peer)
+assert load(Blocks(lost=frozenset([peer]))) and not reachable()
+LostNodeHandler(dict(), [9100], Cluster(), log)._close_connections("n2", peer[0])
 assert connection.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
-Isolation("9100", Cluster(), log, peer[:1]).unblock(peer[:1])
+assert load(Blocks())
 assert reachable()
 """
 PORT_BLOCK = f"""

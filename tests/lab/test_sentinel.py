@@ -9,6 +9,7 @@ from functools import partial
 
 import pytest
 
+from quorate.agents.sentinel.act.bans import LIST_BLOCKS, lost_addresses
 from quorate.agents.sentinel.act.client_resets import TABLE
 from quorate.agents.sentinel.act.reporter import OutcomeKind
 from quorate.agents.sentinel.decide.state_machine import PROCESS_EXITED
@@ -285,7 +286,7 @@ def test_bridge_partition_does_not_pause_surviving_brokers(ready: Lab) -> None:
         assert "Partial partition detected" not in output
     ready.wait_healthy(180)
     for node in ready.nodes:
-        assert "quorate:lost" not in ready.exec(node, ["iptables", "-S"]).out
+        assert not lost_addresses(ready.exec(node, LIST_BLOCKS).out)
 
 
 @pytest.mark.stage("core")

@@ -12,7 +12,7 @@ from quorate.admin.node.doctor.model import Check, Finding, Severity
 from quorate.admin.node.doctor.node import TIMEOUT, Node, Service
 from quorate.agents.common.filter_record import Record
 from quorate.agents.common.parameters import parse_peers
-from quorate.agents.sentinel.act.isolation import LIST_BLOCKS, RULE_LIFETIME, blocks_in_force
+from quorate.agents.sentinel.act.bans import LIST_BLOCKS, LOST_NODE_BLOCK, lost_addresses
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.system import addresses, systemd
 from quorate.lib.system.ownership import all_processes, open_files, read_proc
@@ -107,11 +107,11 @@ def _inspect_ports(node: Node) -> Iterator[Finding]:
         ]
     # Detect the firewall rules with which the sentinel blocks a lost node. They would otherwise be reported as a
     # mistake in the firewall.
-    isolated = blocks_in_force(node.run(*LIST_BLOCKS).out) if targets else set()
+    isolated = lost_addresses(node.run(*LIST_BLOCKS).out) if targets else set()
     lost = {target.peer for target in targets if isolated and isolated.intersection(_resolve(target.address))}
     for peer in sorted(lost):
         message = f"{peer} has just left the cluster, so the sentinel blocks some ports to and from it"
-        yield Finding(peer, message, f"run the doctor again in {RULE_LIFETIME:g} s", Severity.UNKNOWN)
+        yield Finding(peer, message, f"run the doctor again in {LOST_NODE_BLOCK:g} s", Severity.UNKNOWN)
     errors = call_each(
         lambda target: _connect(node, target.address, target.port),
         [target for target in targets if target.peer not in lost],

@@ -1,7 +1,11 @@
-"""Keep a sick peer away from this node with nftables, which needs nothing from that peer.
+"""Keep a sick or lost peer away from this node with nftables, which needs nothing from that peer.
 
 A broker that loses a live peer before the other brokers do sees a partial partition, and exits. So all nodes first
 block a banned member, which closes nothing. Only then do they close their connections to it.
+
+A lost node, which has left Corosync uncleanly, is blocked in the same way. Brokers try to reconnect to a lost peer, and
+senders block for 7 s if it does not respond. And if two nodes cannot reach each other but a third reaches both,
+Corosync drops one of the two. The other's broker would see a partial partition, and pause until the lost node is back.
 
 Every block is a lease in the kernel, so it ends by itself if the sentinel is killed.
 """
@@ -9,6 +13,7 @@ Every block is a lease in the kernel, so it ends by itself if the sentinel is ki
 from __future__ import annotations
 
 import errno
+import re
 import time
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
@@ -30,6 +35,9 @@ if TYPE_CHECKING:
 TABLE = "inet quorate_bans"
 LEASE = 15
 """Seconds until a block expires. A restarted sentinel can renew the block within that time."""
+LOST_NODE_BLOCK = 60.0
+"""Seconds for which a lost node is blocked, unless it rejoins earlier. Fencing should have completed by then."""
+LIST_BLOCKS = ("sh", "-c", f"nft list table {TABLE} 2>/dev/null; exit 0")
 COMMAND_TIMEOUT = 3.0
 FLUSH_TIMEOUT = 0.5
 FLUSH_INTERVAL = 1.0
@@ -43,11 +51,13 @@ class Blocks:
 
     Attributes:
         members: The peer's replication ports, which are blocked in both directions.
+        lost: The ports of the parameter ``isolated_ports`` on a lost node, which are blocked in the same way.
         caches: The peer's cache, which is refused to all but root.
         clients: This node's ports that are refused to the peer's services.
     """
 
     members: Endpoints = frozenset()
+    lost: Endpoints = frozenset()
     caches: Endpoints = frozenset()
     clients: Endpoints = frozenset()
 
@@ -67,34 +77,53 @@ class Sessions:
 def ruleset(blocks: Blocks) -> str:
     """Return the nft commands that replace the table, or remove it if nothing is blocked."""
     removal = f"add table {TABLE}\ndelete table {TABLE}\n"
-    addresses = [address for address, _ in blocks.members | blocks.caches | blocks.clients]
-    if not addresses:
+    if blocks == Blocks():
         return removal
-    ip, kind = ("ip6", "ipv6_addr") if is_ipv6(addresses[0]) else ("ip", "ipv4_addr")
+    # The name of a lost node can have addresses of both families.
+    families = {is_ipv6(address) for endpoints in vars(blocks).values() for address, _ in endpoints}
+    return removal + "".join(_family_rules(blocks, ipv6=ipv6) for ipv6 in sorted(families))
+
+
+def _family_rules(blocks: Blocks, *, ipv6: bool) -> str:
+    ip, kind = ("ip6", "ipv6_addr") if ipv6 else ("ip", "ipv4_addr")
     sets = ""
     for name, endpoints in vars(blocks).items():
-        elements = ", ".join(f"{address} . {port}" for address, port in sorted(endpoints))
+        elements = ", ".join(f"{address} . {port}" for address, port in sorted(endpoints) if is_ipv6(address) == ipv6)
         content = f"elements = {{ {elements} }};" if elements else ""
-        sets += f"set {name} {{ type {kind} . inet_service; flags timeout; timeout {LEASE}s; {content} }}\n"
-    return f"""{removal}table {TABLE} {{
+        sets += f"set {name}_{ip} {{ type {kind} . inet_service; flags timeout; timeout {LEASE}s; {content} }}\n"
+    both_directions = "".join(
+        f"{ip} daddr . tcp dport @{name} tcp flags & (syn | ack) == syn reject with tcp reset\n"
+        f"{ip} daddr . tcp dport @{name} tcp flags & rst == 0 drop\n"
+        f"{ip} daddr . tcp sport @{name} tcp flags & rst == 0 drop\n"
+        for name in (f"members_{ip}", f"lost_{ip}")
+    )
+    return f"""table {TABLE} {{
         {sets}
-        chain output {{
+        chain output_{ip} {{
             type filter hook output priority -10
-            {ip} daddr . tcp dport @members tcp flags & (syn | ack) == syn reject with tcp reset
-            {ip} daddr . tcp dport @members tcp flags & rst == 0 drop
-            {ip} daddr . tcp sport @members tcp flags & rst == 0 drop
-            {ip} daddr . tcp dport @caches meta skuid != 0 reject with tcp reset
+            {both_directions}
+            {ip} daddr . tcp dport @caches_{ip} meta skuid != 0 reject with tcp reset
         }}
-        chain input {{
+        chain input_{ip} {{
             type filter hook input priority -10
-            {ip} saddr . tcp dport @clients tcp flags & rst == 0 reject with tcp reset
+            {ip} saddr . tcp dport @clients_{ip} tcp flags & rst == 0 reject with tcp reset
         }}
     }}
     """
 
 
+def lost_addresses(listing: str) -> set[str]:
+    """Return the addresses of the lost nodes that a sentinel blocks, given the output of LIST_BLOCKS on its node."""
+    elements = re.findall(r"set lost_\w+ \{[^}]*elements = \{([^}]*)", listing)
+    return set(re.findall(r"(\S+) \. ", " ".join(elements)))
+
+
 class Blocker:
-    """Carries out this node's part in the bans and withdrawals of its peers. Commands run in the background."""
+    """Carries out this node's part in the bans, withdrawals and losses of its peers. Commands run in the background.
+
+    Attributes:
+        attempted: The blocks that it has last loaded, or failed to load. Any thread may read it.
+    """
 
     def __init__(self, host: Host, cluster: Cluster, log: Log, tasks: Tasks) -> None:
         self._host = host
@@ -102,7 +131,7 @@ class Blocker:
         self._log = log
         self._tasks = tasks
         # Blocks from an earlier run of the sentinel need no removal, because they expire.
-        self._loaded = Blocks()
+        self._loaded = self.attempted = Blocks()
         self._renew_at = 0.0
         self._unflushed: set[tuple[str, int]] = set()
         self._disconnected: dict[str, str] = {}
@@ -110,9 +139,10 @@ class Blocker:
 
     def update(self, blocks: Blocks) -> None:
         """Replace the loaded blocks with *blocks*, and renew their lease."""
-        if blocks != self._loaded or (blocks != Blocks() and time.monotonic() >= self._renew_at):
+        is_changed = blocks != self._loaded or blocks != self.attempted
+        if is_changed or (blocks != Blocks() and time.monotonic() >= self._renew_at):
             self._tasks.start(
-                "change the blocks of sick nodes", partial(self._load, blocks), interval=0.1, then_wake=True
+                "change the blocks of sick or lost nodes", partial(self._load, blocks), interval=0.1, then_wake=True
             )
 
     def retry_flushes(self, peers: Collection[str]) -> None:
@@ -163,6 +193,7 @@ class Blocker:
             if cache in self._unflushed:
                 self._log.warning(f"The cache on {cache[0]} may have stale entries. It is emptied once it answers.")
         result = self._cluster.run(["nft", "-f", "-"], COMMAND_TIMEOUT, stdin=ruleset(blocks))
+        self.attempted = blocks
         if result.rc:
             raise OSError(result.err.partition("\n")[0] or result.last_line())
         self._loaded = blocks

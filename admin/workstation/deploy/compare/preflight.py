@@ -17,7 +17,7 @@ from quorate.admin.workstation.deploy import shell
 from quorate.admin.workstation.deploy.nodes.survey import Facts
 from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.agents import registry
-from quorate.agents.sentinel.act.isolation import LIST_BLOCKS, blocks_in_force
+from quorate.agents.sentinel.act.bans import LIST_BLOCKS, lost_addresses
 from quorate.cib.formats import duration
 from quorate.cib.topology.fencing_checks import too_slow
 from quorate.cib.topology.model import FencingDevice, Topology
@@ -103,7 +103,7 @@ def blocked_nodes(cluster: Cluster, members: Sequence[str]) -> list[str]:
     return [
         f"{member} blocks {address}"
         for member in members
-        for address in sorted(blocks_in_force(cluster.exec(member, LIST_BLOCKS).out))
+        for address in sorted(lost_addresses(cluster.exec(member, LIST_BLOCKS).out))
     ]
 
 

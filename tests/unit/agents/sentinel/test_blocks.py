@@ -71,11 +71,12 @@ def network(request: pytest.FixtureRequest) -> Iterator[Network]:
         yield stack.enter_context(closing(Network(request.param, stack)))
 
 
-def test_block_of_a_member_closes_nothing_and_passes_nothing(network: Network) -> None:
+@pytest.mark.parametrize("kind", ["members", "lost"])
+def test_block_closes_nothing_and_passes_nothing(network: Network, kind: str) -> None:
     """A broker that sees a connection close before its peers have blocked the node exits."""
     established = network.connect_to("n1", "n3")
     accepted = network.stack.enter_context(network.servers["n3"].accept()[0])
-    network.block(Blocks(members=network.sick))
+    network.block(Blocks(**{kind: network.sick}))
     established.send(b"x")
     for end in (accepted, established):
         end.settimeout(0.2)
@@ -94,6 +95,22 @@ def test_block_ends_by_itself(network: Network, monkeypatch: pytest.MonkeyPatch)
     network.block(Blocks(members=network.sick))
     assert network.connect_to("n1", "n3") == "refused"
     until(lambda: network.reaches("n1", "n3"), 20)
+
+
+def test_lost_node_is_blocked_and_listed_with_addresses_of_both_families(network: Network) -> None:
+    def listed() -> set[str]:
+        with network.on("n1"):
+            return bans.lost_addresses(Cluster().output(list(bans.LIST_BLOCKS), 20))
+
+    assert listed() == set()
+    addresses = {"192.0.2.3", "2001:db8::3"}
+    banned = frozenset({(network.addresses["n2"], 4567)})
+    lost = frozenset((address, port) for address in addresses for port in (PORT, 4369))
+    network.block(Blocks(members=banned, lost=lost, caches=banned))
+    assert network.connect_to("n1", "n3") == "refused"
+    assert listed() == addresses
+    network.block(Blocks(caches=banned))
+    assert listed() == set()
 
 
 def test_withdrawn_nodes_services_are_refused(network: Network) -> None:

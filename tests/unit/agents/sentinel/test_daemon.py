@@ -707,6 +707,6 @@ def test_the_options_are_read() -> None:
         readiness_port=5404,
         metrics_address="127.0.0.1",
         peers={"n2": "10.0.0.2"},
-        isolated_ports="25672,4567",
+        isolated_ports=(25672, 4567),
         instance="s",
     )

@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 import ctypes
-import shlex
-import time
 from collections.abc import Iterator
 from typing import Any
 from xml.etree import ElementTree
 
 import pytest
 
-from quorate.agents.sentinel.act import aliases
-from quorate.agents.sentinel.act.isolation import Isolation
+from quorate.agents.sentinel.act import aliases, lost_nodes
 from quorate.agents.sentinel.act.lost_nodes import LostNodeHandler
 from quorate.agents.sentinel.observe import membership
 from quorate.agents.sentinel.observe.membership import MembershipView, views
@@ -23,6 +20,7 @@ from tests.support.sentinel_node import STARTED, cib
 
 PEERS = {"n1": "10.0.0.1", "n2": "10.0.0.2"}
 CLOSED = "ESTAB 0 0 10.0.0.1:25672 10.0.0.2:38000\nESTAB 0 0 10.0.0.1:33000 10.0.0.2:3306\n"
+BLOCKED = frozenset({("10.0.0.2", 25672)})
 SS = ["ss", "--tcp", "--no-header"]
 
 # States of n2 as recorded by Pacemaker 2.1.5 in the lab.
@@ -60,54 +58,32 @@ def test_unclean_nodes(text: str, expected: list[str]) -> None:
 
 
 class FakeCluster(Cluster):
-    """Simulates cibadmin, iptables and ss."""
+    """Simulates cibadmin and ss."""
 
-    __slots__ = ("iptables_result", "ran", "remaining", "rules", "rules_at_closing", "text")
+    __slots__ = ("ran", "remaining", "text")
 
     def __init__(self, text: str) -> None:
         super().__init__()
         self.text = text
         self.remaining = Result(0, "", "")
         self.ran: list[list[str]] = []
-        self.rules = [["-j", "ours"]]
-        self.rules_at_closing: list[list[str]] = []
-        self.iptables_result = Result(0, "", "")
 
     def run(self, argv: list[str], timeout: float) -> Result:
         if argv[0] == "cibadmin":
             return Result(0, self.text, "") if self.text else Result(102, "", "Connection refused")
-        if "tables" in argv[0]:
-            return self.filter(argv)
         self.ran.append(argv)
-        if "--kill" in argv:
-            self.rules_at_closing = list(self.rules)
         if "--kill" in argv:
             return Result(0, "" if self.remaining.out else CLOSED, "")
         return self.remaining
-
-    def filter(self, argv: list[str]) -> Result:
-        """Simulate iptables."""
-        if self.iptables_result.rc:
-            return self.iptables_result
-        verb, chain, *rule = argv[3:]
-        if verb == "-I":
-            self.rules.insert(int(rule[0]) - 1, rule[1:])
-        elif verb == "-D":
-            self.rules.remove(rule)
-        else:
-            return Result(0, "".join(f"-A {chain} {shlex.join(each)}\n" for each in self.rules), "")
-        return Result(0, "", "")
 
 
 def view(*nodes: int, quorate: bool = True) -> MembershipView:
     return MembershipView(frozenset(nodes), quorate=quorate)
 
 
-def follow(
-    cluster: FakeCluster, *memberships: MembershipView, peers: dict[str, str] = PEERS, ports: str = ""
-) -> list[str]:
+def follow(cluster: FakeCluster, *memberships: MembershipView, peers: dict[str, str] = PEERS) -> list[str]:
     log = RecordingLog()
-    LostNodeHandler(peers, Isolation(ports, cluster, log), cluster, log).follow(memberships)
+    LostNodeHandler(peers, [25672], cluster, log).follow(memberships)
     return log.lines
 
 
@@ -121,7 +97,7 @@ def test_proxy_avoids_a_lost_node_only_while_the_majority_misses_it(last: Member
         yield from (view(1, 2, 3), view(1, 3), last)
         assert avoided == [["n2"], []]
 
-    LostNodeHandler(PEERS, Isolation("", cluster, log), cluster, log, avoid=avoided.append).follow(memberships())
+    LostNodeHandler(PEERS, (), cluster, log, avoid=avoided.append).follow(memberships())
 
 
 def test_connections_are_closed_only_after_all_sentinels_have_blocked_the_node() -> None:
@@ -129,13 +105,14 @@ def test_connections_are_closed_only_after_all_sentinels_have_blocked_the_node()
     log = RecordingLog()
     awaited = []
 
-    def await_peers(node_ids: frozenset[int]) -> None:
-        assert any("DROP" in rule for rule in cluster.rules)
-        assert handler.connected == {1, 3}
+    def await_blocks(node_ids: frozenset[int]) -> None:
+        assert handler.blocks() == BLOCKED
+        assert handler.connected(frozenset()) == {1, 2, 3}
+        assert handler.connected(BLOCKED) == {1, 3}
         assert not cluster.ran
         awaited.append(node_ids)
 
-    handler = LostNodeHandler(PEERS, Isolation("25672", cluster, log), cluster, log, await_peers=await_peers)
+    handler = LostNodeHandler(PEERS, [25672], cluster, log, await_blocks=await_blocks)
     handler.follow((view(1, 2, 3), view(1, 3)))
     assert awaited == [{2}]
     assert cluster.ran[0] == [*SS, "--kill", "dst", "10.0.0.2"]
@@ -144,7 +121,7 @@ def test_connections_are_closed_only_after_all_sentinels_have_blocked_the_node()
 def test_peer_that_was_added_later_is_disconnected() -> None:
     cluster = FakeCluster(cib_with_state(LOST))
     log = RecordingLog()
-    handler = LostNodeHandler({"n1": PEERS["n1"]}, Isolation("", cluster, log), cluster, log)
+    handler = LostNodeHandler({"n1": PEERS["n1"]}, (), cluster, log)
     handler.set_peers(PEERS)
     handler.follow((view(1, 2), view(1)))
     assert cluster.ran[0] == [*SS, "--kill", "dst", "10.0.0.2"]
@@ -152,9 +129,10 @@ def test_peer_that_was_added_later_is_disconnected() -> None:
 
 def test_connections_stay_open_in_maintenance_mode() -> None:
     cluster = FakeCluster(cib_with_state(LOST, "maintenance-mode=true"))
-    follow(cluster, view(1, 2), view(1), ports="25672")
+    handler = LostNodeHandler(PEERS, [25672], cluster, RecordingLog())
+    handler.follow([view(1, 2), view(1)])
     assert cluster.ran == []
-    assert cluster.rules == [["-j", "ours"]]
+    assert not handler.blocks()
 
 
 def test_connections_to_a_lost_node_are_closed() -> None:
@@ -204,7 +182,7 @@ def test_remaining_connections_are_logged_as_a_warning(remaining: Result, reason
 def test_loss_is_handled_at_the_next_membership_after_an_error() -> None:
     cluster = FakeCluster("")
     log = RecordingLog()
-    lost = LostNodeHandler(PEERS, Isolation("", cluster, log), cluster, log)
+    lost = LostNodeHandler(PEERS, (), cluster, log)
     lost.follow([view(1, 2), view(1)])
     lost.follow([view(1)])
     assert log.lines == ["ERROR: Cannot handle membership changes, will retry: Connection refused"], "logged once"
@@ -213,84 +191,23 @@ def test_loss_is_handled_at_the_next_membership_after_an_error() -> None:
     assert log.lines[1:] == ["INFO: Closed 2 connections to lost node n2"]
 
 
-def test_lost_node_is_blocked_before_disconnecting_and_until_it_rejoins() -> None:
-    cluster = FakeCluster(cib_with_state(LOST))
-    follow(cluster, view(1, 2), view(1), view(1, 2), ports="25672")
-    refused, dropped, ours = cluster.rules_at_closing
-    assert refused[1] == "10.0.0.2"
-    assert refused[-1] == "tcp-reset"
-    assert dropped[1] == "10.0.0.2"
-    assert dropped[-1] == "DROP"
-    assert cluster.rules == [ours]
+@pytest.mark.parametrize(
+    ("last", "is_blocked"),
+    [(view(1, 2), False), (view(1, 3), True), (view(1, quorate=False), True)],
+    ids=["rejoins", "another joins", "quorum lost"],
+)
+def test_lost_node_is_blocked_until_it_rejoins(last: MembershipView, is_blocked: bool) -> None:
+    handler = LostNodeHandler(PEERS, [25672], FakeCluster(cib_with_state(LOST)), RecordingLog())
+    handler.follow([view(1, 2), view(1), last])
+    assert handler.blocks() == (BLOCKED if is_blocked else set())
 
 
-@pytest.mark.parametrize(("members", "remaining"), [((1, 2), 1), ((1,), 3), ((1, 3), 3)])
-def test_rules_of_a_previous_sentinel_are_removed_on_rejoin(members: tuple[int, ...], remaining: int) -> None:
-    cluster = FakeCluster(cib_with_state(LOST))
-    follow(cluster, view(1, 2), view(1), ports="25672")
-    follow(cluster, view(*members), ports="25672")
-    assert len(cluster.rules) == remaining
-
-
-def test_shutdown_removes_the_rules() -> None:
-    cluster = FakeCluster(cib_with_state(LOST))
-    log = RecordingLog()
-    lost = LostNodeHandler(PEERS, Isolation("25672", cluster, log), cluster, log)
-    lost.follow([view(1, 2), view(1)])
-    lost.close()
-    assert cluster.rules == [["-j", "ours"]]
-
-
-def test_connections_are_closed_where_there_is_no_packet_filter() -> None:
-    cluster = FakeCluster(cib_with_state(LOST))
-    cluster.iptables_result = Result(127, "", "iptables: no such file or directory")
-    assert follow(cluster, view(1, 2), view(1), ports="25672") == [
-        "INFO: Cannot block lost node n2 on ports 25672: iptables: no such file or directory",
-        "INFO: Closed 2 connections to lost node n2",
-    ]
-
-
-def test_connections_are_closed_where_the_packet_filter_cannot_be_used() -> None:
-    cluster = FakeCluster(cib_with_state(LOST))
-    cluster.iptables_result = Result(4, "", "Permission denied")
-    assert follow(cluster, view(1, 2), view(1), view(1, 2), view(1), ports="25672") == [
-        "WARNING: Cannot unblock rejoined nodes; the rules expire within 60 s: Permission denied",
-        *2
-        * [
-            "INFO: Cannot block lost node n2 on ports 25672: Permission denied",
-            "INFO: Closed 2 connections to lost node n2",
-        ],
-    ]
-
-
-def test_failed_unblock_is_retried_on_a_timer(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("quorate.agents.sentinel.act.lost_nodes.RETRY_INTERVAL", 0.05)
-    cluster = FakeCluster(cib_with_state(LOST))
-    log = RecordingLog()
-    lost = LostNodeHandler(PEERS, Isolation("25672", cluster, log), cluster, log)
-    lost.follow([view(1, 2), view(1)])
-    cluster.iptables_result = Result(4, "", "Another app is currently holding the xtables lock")
-    lost.follow([view(1, 2)])
-    assert len(cluster.rules) == 3
-    cluster.iptables_result = Result(0, "", "")
-    until = time.monotonic() + 60
-    while len(cluster.rules) > 1:
-        assert time.monotonic() < until
-        time.sleep(0.01)
-    assert cluster.rules == [["-j", "ours"]]
-
-
-def test_failed_unblock_is_retried_at_the_next_membership() -> None:
-    cluster = FakeCluster(cib_with_state(LOST))
-    log = RecordingLog()
-    lost = LostNodeHandler(PEERS, Isolation("25672", cluster, log), cluster, log)
-    lost.follow([view(1, 2), view(1)])
-    cluster.iptables_result = Result(4, "", "Another app is currently holding the xtables lock")
-    lost.follow([view(1, 2)])
-    assert len(cluster.rules) == 3
-    cluster.iptables_result = Result(0, "", "")
-    lost.follow([view(1, 2)])
-    assert cluster.rules == [["-j", "ours"]]
+def test_block_of_a_lost_node_ends_in_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(lost_nodes, "LOST_NODE_BLOCK", 0.0)
+    handler = LostNodeHandler(PEERS, [25672], FakeCluster(cib_with_state(LOST)), RecordingLog())
+    handler.follow([view(1, 2), view(1)])
+    assert not handler.blocks()
+    assert handler.connected(frozenset()) == {1}
 
 
 class FakeLibquorum:
@@ -361,9 +278,5 @@ def test_aliases_learn_of_a_loss_before_fencing(
         MembershipView(frozenset({1, 2, 3}), quorate=True),
         MembershipView(frozenset({1, 3}), quorate=quorate),
     ]
-    LostNodeHandler(PEERS, Isolation("", cluster, log), cluster, log).follow(memberships)
+    LostNodeHandler(PEERS, (), cluster, log).follow(memberships)
     assert started == ([("api", "notify", "n2", 0.0)] if notified else [])
-
-
-def blocked_ports(rules: list[list[str]]) -> list[str]:
-    return sorted(rule[rule.index("--ports") + 1] for rule in rules if "DROP" in rule)

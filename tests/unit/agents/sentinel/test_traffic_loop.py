@@ -21,6 +21,7 @@ from quorate.agents.sentinel.decide import majority, readiness, rule
 from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, EscalationStep, NodeReport
 from quorate.agents.sentinel.instances import Instances
 from quorate.agents.sentinel.observe import configuration, exchange, readiness_checks
+from quorate.agents.sentinel.observe.membership import MembershipView
 from quorate.agents.sentinel.options import parse_options
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.agents.sentinel.traffic_loop import TrafficLoop
@@ -419,18 +420,66 @@ def test_sentinel_waits_until_its_peer_has_blocked_a_lost_node_or_time_is_up(
     site: Site, monkeypatch: pytest.MonkeyPatch, peer_blocks: bool
 ) -> None:
     monkeypatch.setattr(traffic_loop, "PEER_BLOCK_TIMEOUT", 60.0)
-    site.n2.loop.lost_nodes.connected = frozenset({1, 2, 3})
+    site.n2.loop.lost_nodes.members = frozenset({1, 2, 3})
     site.more_checks()
     waiting = threading.Thread(target=site.n1.loop.await_blocks, args=(frozenset({3}),))
     waiting.start()
     site.more_checks()
     assert waiting.is_alive()
     if peer_blocks:
-        site.n2.loop.lost_nodes.connected = frozenset({1, 2})
+        site.n2.loop.lost_nodes.members = frozenset({1, 2})
     else:
         monkeypatch.setattr(traffic_loop, "PEER_BLOCK_TIMEOUT", 0.0)
     site.until(lambda: not waiting.is_alive())
     assert any("Not all other sentinels" in line for line in site.n1.log.lines) != peer_blocks
+
+
+class Firewall:
+    """Records the blocks that *node* loads, and when it closes connections. nft exits with *rc*."""
+
+    def __init__(self, node: Node, rc: int = 0) -> None:
+        self.events: list[str] = []
+        self.may_load = threading.Event()
+        self.may_load.set()
+        self._rc = rc
+        self._run = node.pacemaker.run
+        node.pacemaker.run = self.run
+
+    def run(self, argv: list[str], timeout: float, *, stdin: str = "") -> Result:
+        if "quorate_bans" in stdin:
+            self.may_load.wait(60)
+            self.events.append("block" if "127.0.0.2 . 25672" in stdin else "unblock")
+            return Result(self._rc, "", "")
+        if "--kill" in argv:
+            self.events.append("close")
+        return self._run(argv, timeout, stdin=stdin)
+
+
+BOTH = MembershipView(frozenset({1, 2}), quorate=True)
+ONLY_N1 = MembershipView(frozenset({1}), quorate=True)
+
+
+@pytest.mark.parametrize("rc", [0, 127], ids=["nft works", "nft is missing"])
+@pytest.mark.parametrize("has_readiness_port", [True, False])
+def test_lost_node_is_blocked_before_its_connections_are_closed_and_until_it_rejoins(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, has_readiness_port: bool, rc: int
+) -> None:
+    monkeypatch.setattr(traffic_loop, "PEER_BLOCK_TIMEOUT", 600.0)
+    arguments = [f"--readiness={free_port() if has_readiness_port else 0}", "--isolated=25672"]
+    arguments += [f"--peer={name}={address}" for name, address in PEERS.items()]
+    with closing(Node("n1", arguments, tmp_path / "n1")) as node:
+        firewall = Firewall(node, rc)
+        firewall.may_load.clear()
+        following = threading.Thread(target=node.loop.lost_nodes.follow, args=([BOTH, ONLY_N1],), daemon=True)
+        following.start()
+        following.join(0.5)
+        assert firewall.events == []
+        firewall.may_load.set()
+        following.join(60)
+        assert firewall.events[0] == "block"
+        assert "close" in firewall.events
+        node.loop.lost_nodes.follow([BOTH])
+        until(lambda: firewall.events[-1] == "unblock", 60)
 
 
 def test_stopped_instance_is_forgotten_everywhere(site: Site) -> None:

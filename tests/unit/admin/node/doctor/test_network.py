@@ -107,15 +107,20 @@ def test_unreachable_ports(ports: list[int], error: OSError, peer: str, expected
 
 
 @pytest.mark.parametrize(
-    ("now", "severity", "text"), [("25:53", Severity.UNKNOWN, "the sentinel"), ("26:05", Severity.ERROR, "port 4567")]
+    ("name", "severity", "text"),
+    [("lost_ip", Severity.UNKNOWN, "the sentinel"), ("caches_ip", Severity.ERROR, "port 4567")],
 )
-def test_the_sentinels_block_of_a_lost_node_is_no_firewall(now: str, severity: str, text: str) -> None:
+def test_the_sentinels_block_of_a_lost_node_is_no_firewall(name: str, severity: str, text: str) -> None:
     node = cluster_node("n1")
-    rule = (
-        "-A OUTPUT -d 192.0.2.2/32 -p tcp -m multiport --ports 25672,4369 -m time --datestop 2026-12-29T14:26:04 "
-        '-m comment --comment "quorate:lost" -m tcp --tcp-flags FIN,SYN,RST,ACK SYN -j REJECT --reject-with tcp-reset'
-    )
-    node.host.commands["sh"] = lambda argv: Result(0, f"2026-12-29T14:{now}\n-P OUTPUT ACCEPT\n{rule}\n", "")
+    listing = f"""table inet quorate_bans {{
+        set {name} {{
+            type ipv4_addr . inet_service
+            timeout 15s
+            elements = {{ 192.0.2.2 . 4369 expires 14s996ms,
+                         192.0.2.2 . 25672 expires 14s996ms }}
+        }}
+    }}"""
+    node.host.commands["sh"] = lambda argv: Result(0, listing, "")
     for port in CLUSTER_PORTS:
         node.host.sockets["192.0.2.2", port] = Mock(side_effect=REFUSED if port in (25672, 4369) else DROPPED)
     (finding,) = examine(PORTS, node)
