@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
+from functools import partial
 from typing import TYPE_CHECKING
 
 from quorate.agents.capacity import Reading, Unmeasured, measure
+from quorate.agents.sentinel.background import Tasks
 from quorate.lib.ocf import Log
 from quorate.lib.ocf.agent import ActionContext, Agent
 from quorate.lib.ocf.watch_records import WatchRecord
@@ -34,25 +35,21 @@ class Capacity:
         self._readings: list[Reading | Unmeasured] = []
         self._instances: set[str] = set()
         self._expires = 0.0
-        self._reader: threading.Thread | None = None
+        self._tasks = Tasks(log)
 
     def readings(self, records: Iterable[WatchRecord]) -> list[Reading | Unmeasured]:
         """Return the last readings. If they are old or lack one of *records*, begin to renew them."""
         readings = self._readings
-        now = self._host.clock.monotonic()
         ours = {record.instance: record for record in records if record.agent}
-        is_outdated = now >= self._expires or not self._instances.issuperset(ours)
-        is_reading = self._reader is not None and self._reader.is_alive()
-        if is_outdated and not is_reading:
-            self._instances = set(ours)
-            self._expires = now + LIFETIME
-            self._reader = threading.Thread(target=self._read, args=(ours.values(),), name="capacity", daemon=True)
-            self._reader.start()
+        if self._host.clock.monotonic() >= self._expires or not self._instances.issuperset(ours):
+            self._tasks.start("measure the capacity", partial(self._read, ours))
         return readings
 
-    def _read(self, records: Iterable[WatchRecord]) -> None:
+    def _read(self, records: Mapping[str, WatchRecord]) -> None:
+        self._instances = set(records)
+        self._expires = self._host.clock.monotonic() + LIFETIME
         agents = []
-        for record in records:
+        for record in records.values():
             context = ActionContext(self._host, self._log, instance=record.instance, action="metrics", timeout=TIMEOUT)
             try:
                 agents.append(self._load(record.agent).create(context, record.parameters))

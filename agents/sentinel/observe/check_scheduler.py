@@ -11,9 +11,7 @@ from __future__ import annotations
 
 import random
 import threading
-from collections.abc import Callable
-from dataclasses import dataclass
-from queue import Empty, SimpleQueue
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
 from quorate.agents.sentinel.observe.health_checks import CheckResult, HealthChecker
@@ -29,27 +27,15 @@ FAST_TIMEOUT = 0.2
 MIN_SLOW_TIMEOUT = 1.0
 # A sleep or check that overruns by this many seconds means that the sentinel itself was paused or starved of CPU.
 STALL_THRESHOLD = 0.5
-# Longest sleep of the shared thread, in seconds.
-HEARTBEAT_INTERVAL = 2.0
-
-
-@dataclass(frozen=True)
-class _Request:
-    """Asks the shared thread to check *instance* with *checker*, or to stop checking it if that is None.
-
-    Attributes:
-        is_returning: The checker comes back from a dedicated thread, and may have been replaced meanwhile.
-    """
-
-    instance: str
-    checker: HealthChecker | None
-    is_returning: bool = False
+# Seconds without a heartbeat after which the shared thread counts as hung.
+HEARTBEAT_TIMEOUT = 4.5
 
 
 class CheckScheduler:
     """Runs health checks in background threads.
 
     These threads call *on_result* with each CheckResult, or with None when they detect that the sentinel has stalled.
+    Only one thread may call :meth:`add` and :meth:`remove`.
     """
 
     def __init__(
@@ -57,10 +43,10 @@ class CheckScheduler:
     ) -> None:
         self._clock = clock
         self._on_result = on_result
-        self._queue: SimpleQueue[_Request] = SimpleQueue()
-        # All checkers by instance, and those run by the shared thread. Only that thread modifies them.
-        self._checkers: dict[str, HealthChecker] = {}
-        self._shared: dict[str, HealthChecker] = {}
+        # The checkers by instance. The mapping is replaced, and never changed, so any thread may read it.
+        self._checkers: Mapping[str, HealthChecker] = {}
+        # The checkers that have a dedicated thread.
+        self._slow: set[HealthChecker] = set()
         self._thread = threading.Thread(target=self._run, name="checks", daemon=True)
         self.heartbeat_at = clock.monotonic()
         self.interval = interval
@@ -71,15 +57,15 @@ class CheckScheduler:
 
     def add(self, checker: HealthChecker) -> None:
         """Start checking an instance, replacing its previous checker."""
-        self._queue.put(_Request(checker.watched.instance, checker))
+        self._checkers = {**self._checkers, checker.watched.instance: checker}
 
     def remove(self, instance: str) -> None:
         """Stop checking *instance*."""
-        self._queue.put(_Request(instance, checker=None))
+        self._checkers = {other: checker for other, checker in self._checkers.items() if other != instance}
 
     def is_running(self, now: float) -> bool:
         """Return whether the shared thread is still making progress."""
-        return self._thread.is_alive() and now - self.heartbeat_at < 2 * HEARTBEAT_INTERVAL + STALL_THRESHOLD
+        return self._thread.is_alive() and now - self.heartbeat_at < HEARTBEAT_TIMEOUT
 
     # --- shared thread
 
@@ -87,21 +73,15 @@ class CheckScheduler:
         self.heartbeat_at = self._clock.monotonic()
         due = self.heartbeat_at + self.interval * self._rng.random()
         while True:
-            wait = max(0.0, due - self._clock.monotonic()) if self._shared else HEARTBEAT_INTERVAL
-            try:
-                request = self._queue.get(timeout=wait)
-            except Empty:
-                request = None
+            wait = max(0.0, due - self._clock.monotonic())
+            self._clock.sleep(wait)
             self._heartbeat(wait)
-            if request is not None:
-                self._apply_request(request)
-                continue
-            now = self.heartbeat_at
-            if now >= due:
-                for checker in list(self._shared.values()):
+            started = self.heartbeat_at
+            for checker in self._checkers.values():
+                if checker not in self._slow:
                     self._check(checker)
-                # Count from the due time to avoid drift, but leave at least half an interval between rounds.
-                due = max(self._next_due(due), now + self.interval / 2)
+            # Count from the due time to avoid drift, but leave at least half an interval between rounds.
+            due = max(self._next_due(due), started + self.interval / 2)
 
     def _heartbeat(self, planned: float) -> bool:
         """Record a heartbeat and return whether it came on time, *planned* seconds after the previous one.
@@ -114,17 +94,6 @@ class CheckScheduler:
             return True
         self._on_result(None)
         return False
-
-    def _apply_request(self, request: _Request) -> None:
-        instance = request.instance
-        checker = request.checker
-        if checker is None:
-            self._checkers.pop(instance, None)
-            self._shared.pop(instance, None)
-        elif not request.is_returning:
-            self._checkers[instance] = self._shared[instance] = checker
-        elif self._checkers.get(instance) is checker:
-            self._shared[instance] = checker
 
     def _check(self, checker: HealthChecker) -> None:
         started = self._clock.monotonic()
@@ -139,7 +108,7 @@ class CheckScheduler:
         if not slow or (not on_time and result is not None and not result.timed_out):
             return
         instance = checker.watched.instance
-        del self._shared[instance]
+        self._slow.add(checker)
         threading.Thread(target=self._run_dedicated, args=(checker,), name=f"checks of {instance}", daemon=True).start()
 
     def _next_due(self, previous: float) -> float:
@@ -159,7 +128,7 @@ class CheckScheduler:
             if result is not None and (duration < timeout + STALL_THRESHOLD or not result.detail):
                 self._on_result(result)
             if duration < FAST_TIMEOUT / 2:
-                self._queue.put(_Request(instance, checker, is_returning=True))
-                return
+                break
             # Yield to other threads even if the next check is overdue.
             self._clock.sleep(max(0.01, self._next_due(started) - self._clock.monotonic()))
+        self._slow.discard(checker)

@@ -8,21 +8,26 @@ import pytest
 
 from quorate.agents import registry
 from quorate.agents.capacity import PURGE_UNIT, Kind, Reading, Unmeasured
+from quorate.agents.sentinel.observe import capacity
 from quorate.agents.sentinel.observe.capacity import LIFETIME, Capacity
 from quorate.lib.ocf.watch_records import WatchRecord
 from quorate.lib.system.host import Result
 from tests.support.calling import RecordingLog
 from tests.support.expiring_certificates import certificate
 from tests.support.fake_host import FakeHost
+from tests.support.inline_tasks import InlineTasks
 
 PROXY = WatchRecord("proxy", "haproxy", pid=1, start=1, parameters={"config": "/etc/proxy.cfg"})
 
 
+@pytest.fixture(autouse=True)
+def _read_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(capacity, "Tasks", InlineTasks)
+
+
 def scrape(cache: Capacity, *records: WatchRecord) -> list[Reading | Unmeasured]:
-    """Scrape, wait for any reading that this has caused, and scrape again."""
+    """Scrape twice, because a scrape returns the readings from before it."""
     cache.readings(records)
-    # threading.enumerate() would miss a thread that is exiting, but is still alive.
-    cache._reader.join()
     return cache.readings(records)
 
 
