@@ -197,6 +197,21 @@ def test_only_root_on_a_peer_sends_reports(site: Site) -> None:
     assert [receiver.recv(9) for receiver in receivers.values()] == [b"real", b"real"]
 
 
+def test_another_account_cannot_answer_for_a_stopped_sentinel(site: Site) -> None:
+    # The peer uses another port, so that only the rule for the source port can stop the answer.
+    peer_address = (site.n2, 20000)
+    peer = site.open("n2", "root", site.n2, socket.SOCK_DGRAM)
+    peer.bind(peer_address)
+    impostor = site.open("n1", ORDINARY_USER, site.n1, socket.SOCK_DGRAM)
+    impostor.bind((site.n1, 5404))
+    impostor.sendto(b"before", peer_address)
+    assert peer.recv(9) == b"before"
+    site.reload("sentinel")
+    for address in (peer_address, (site.n2, 5404)):
+        with pytest.raises(PermissionError):
+            impostor.sendto(b"forged", address)
+
+
 def test_an_outgoing_connection_may_use_a_port_of_the_cli_tools(site: Site) -> None:
     site.reload("rabbitmq")
     site.listen("n3", "root", 80)
