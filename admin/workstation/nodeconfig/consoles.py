@@ -3,21 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from pathlib import Path
 
 from quorate.admin.workstation.nodeconfig.model import ConfigFile
 from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.admin.workstation.nodeconfig.templating import render_template
 from quorate.agents.common.filtered import PACKET_FILTER_SOURCES
+from quorate.agents.common.packet_filter import holder
 from quorate.lib.system.addresses import is_ipv6, numeric
 
 UNIT = "quorate-console-filter.service"
 RULES = "/etc/quorate/console-filter.nft"
-_PORTS = "5900-6199"
-"""libvirt gives a console the lowest free port from 5900. Higher ports belong to Swift, OVSDB, Ceph and migrations."""
+HOLDER = "/etc/quorate/console-filter.py"
+"""A copy of the program that holds the controllers' filter, because a hypervisor need not have the node package."""
 
 
 def hypervisor_files(site: Site) -> Iterator[ConfigFile]:
-    """Yield the rules and the units that load them, if the rendered files open the consoles to the network."""
+    """Yield the rules, their holder and its unit, if the rendered files open the consoles to the network."""
     if not {"nova-conductor", "nova-novncproxy"} <= site.services.keys():
         return
     sources = _sources(site)
@@ -25,12 +27,12 @@ def hypervisor_files(site: Site) -> Iterator[ConfigFile]:
         "ip": [address for address in sources if not is_ipv6(address)],
         "ip6": [address for address in sources if is_ipv6(address)],
     }
-    content = render_template("console-filter.nft", ports=_PORTS, families=families)
+    content = render_template("console-filter.nft", families=families)
     warning = render_template("console-filter.sh", unit=UNIT, rules=RULES).decode()
     yield ConfigFile(RULES, content, precondition=warning)
-    yield ConfigFile(f"/etc/systemd/system/{UNIT}", render_template("console-filter.service", rules=RULES))
-    drop_in = render_template("console-filter.conf", rules=RULES)
-    yield ConfigFile("/etc/systemd/system/nftables.service.d/60-quorate-consoles.conf", drop_in)
+    yield ConfigFile(HOLDER, Path(holder.__file__).read_bytes())
+    unit = render_template("console-filter.service", holder=HOLDER, rules=RULES)
+    yield ConfigFile(f"/etc/systemd/system/{UNIT}", unit)
 
 
 def _sources(site: Site) -> list[str]:

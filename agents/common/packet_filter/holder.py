@@ -8,7 +8,10 @@ A firewall that was saved with ``nft list ruleset`` includes the table, and the 
 file changes an owned table. The table's name therefore ends with a space, which nft prints but does not read. The saved
 file then describes another table, which belongs to the nft that loads the file, and ends with that nft.
 
-This file runs as a program, and imports nothing from Quorate.
+Usage: ``holder.py FILE`` holds the controllers' table, which a restart leaves unchanged. ``holder.py FILE NAME`` holds
+the table NAME, and each restart replaces its rules with those in FILE.
+
+This file runs as a program, and imports nothing from Quorate. The hypervisors get a copy for their consoles' filter.
 """
 
 import ctypes
@@ -18,6 +21,7 @@ import signal
 import socket
 import struct
 import sys
+from contextlib import suppress
 
 # From nftables/libnftables.h, linux/netlink.h and linux/netfilter/{nfnetlink,nf_tables}.h.
 NFT_CTX_OUTPUT_JSON = 0x10
@@ -31,9 +35,10 @@ NFPROTO_INET = 1
 NFTA_TABLE_NAME = 1
 NFTA_TABLE_FLAGS = 2
 NFT_TABLE_F_OWNER = 0x2
+# From systemd/sd-daemon.h.
+SD_LISTEN_FDS_START = 3
 
 TABLE = "quorate_filter "
-DRAFT = "quorate_filter_draft"
 
 
 class Nftables:
@@ -64,6 +69,14 @@ class Nftables:
         """Print JSON from now on, and accept it as well as nft's own syntax."""
         self._library.nft_ctx_output_set_flags(self._context, NFT_CTX_OUTPUT_JSON)
 
+    def adopt_socket(self, descriptor: int) -> None:
+        """Use the socket of an earlier process from now on, and so become the owner of that process's tables."""
+        os.dup2(descriptor, self.socket.fileno())
+        # The earlier process may have been killed before it had read the kernel's answers.
+        with suppress(BlockingIOError):
+            while True:
+                self.socket.recv(4096, socket.MSG_DONTWAIT)
+
     def add_owned_table(self, name: str) -> None:
         """Create an empty table. nft's syntax cannot express the name, and JSON has no flags before nftables 1.1."""
         attributes = _attribute(NFTA_TABLE_NAME, name.encode() + b"\0")
@@ -87,22 +100,44 @@ def _message(kind: int, flags: int, body: bytes) -> bytes:
     return struct.pack("=IHH8x", 16 + len(body), kind, NLM_F_REQUEST | flags) + body
 
 
-def load(nft: Nftables, chains: str) -> None:
-    """Put the *chains* into TABLE in one transaction.
+def translate(nft: Nftables, table: str, chains: str) -> list[object]:
+    """Return the JSON commands that add the *chains*, and those of their sets that are still missing, to *table*.
 
-    Only nft's JSON syntax can name TABLE. So the chains are first loaded into a temporary table, and listed as JSON.
+    Only nft's JSON syntax can name *table*. So the chains are loaded into a temporary table, and listed as JSON.
     """
-    nft.run(f"table inet {DRAFT} {{\nflags owner\n{chains}}}\n")
+    draft = f"{table.strip()}_draft"
+    nft.run(f"table inet {draft} {{\nflags owner\n{chains}}}\n")
     nft.use_json()
-    listing = json.loads(nft.run(f"list table inet {DRAFT}"))["nftables"]
-    commands = []
-    for kind in ("chain", "rule"):
+    listing = json.loads(nft.run(f"list table inet {draft}"))["nftables"]
+    nft.run(f"delete table inet {draft}")
+    # nftables 1.0.6 omits the flag dynamic from its JSON, so the kernel would refuse to add the same set again.
+    sets = [entry["set"] for entry in json.loads(nft.run("list sets inet"))["nftables"] if "set" in entry]
+    present = {("set", fields["name"]) for fields in sets if fields["table"] == table}
+    commands: list[object] = []
+    for kind in ("set", "chain", "rule"):
         for fields in (entry[kind] for entry in listing if kind in entry):
             del fields["handle"]
-            commands.append({"add": {kind: fields | {"table": TABLE}}})
-    commands.append({"delete": {"table": {"family": "inet", "name": DRAFT}}})
-    nft.add_owned_table(TABLE)
+            if (kind, fields.get("name")) not in present:
+                commands.append({"add": {kind: fields | {"table": table}}})
+    return commands
+
+
+def load(nft: Nftables, table: str, chains: str) -> None:
+    """Create *table*, and put the *chains* into it in one transaction."""
+    commands = translate(nft, table, chains)
+    nft.add_owned_table(table)
     nft.run(json.dumps({"nftables": commands}))
+
+
+def replace(nft: Nftables, table: str, chains: str) -> None:
+    """Replace the rules of *table*, whose socket systemd has passed, in one transaction. Its sets keep their elements.
+
+    If the new rules are refused, the old rules stay.
+    """
+    commands = translate(nft, table, chains)
+    nft.adopt_socket(SD_LISTEN_FDS_START)
+    flush = {"flush": {"table": {"family": "inet", "name": table}}}
+    nft.run(json.dumps({"nftables": [flush, *commands]}))
 
 
 def notify_systemd(message: bytes, *descriptors: int) -> None:
@@ -113,18 +148,28 @@ def notify_systemd(message: bytes, *descriptors: int) -> None:
             socket.send_fds(manager, [message], descriptors)
 
 
-def hold(path: str) -> None:
+def hold(path: str, table: str, *, replaces_rules: bool) -> None:
     """Run until a signal ends the process."""
     # After a restart, systemd passes the previous process's socket, which still owns the table.
     if "LISTEN_FDS" not in os.environ:
         nft = Nftables()
-        with open(path, encoding="utf-8") as file:
-            load(nft, file.read())
+        load(nft, table, _read(path))
         notify_systemd(b"FDSTORE=1", nft.socket.fileno())
+    elif replaces_rules:
+        nft = Nftables()
+        replace(nft, table, _read(path))
     notify_systemd(b"READY=1")
     while True:
         signal.pause()
 
 
+def _read(path: str) -> str:
+    with open(path, encoding="utf-8") as file:
+        return file.read()
+
+
 if __name__ == "__main__":
-    hold(sys.argv[1])
+    if len(sys.argv) > 2:
+        hold(sys.argv[1], f"{sys.argv[2]} ", replaces_rules=True)
+    else:
+        hold(sys.argv[1], TABLE, replaces_rules=False)

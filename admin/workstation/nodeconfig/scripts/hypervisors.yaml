@@ -68,10 +68,10 @@
             directory_mode: "0755"
           loop:
             - /etc/quorate/console-filter.nft
+            - /etc/quorate/console-filter.py
             - /etc/systemd/system/quorate-console-filter.service
-            - /etc/systemd/system/nftables.service.d/60-quorate-consoles.conf
 
-        # A restart replaces the rules without a gap, and also restores them after a flush.
+        # A restart replaces the rules without a gap.
         - name: Load the filter
           ansible.builtin.shell: >-
             systemctl daemon-reload && systemctl enable quorate-console-filter.service &&
