@@ -13,11 +13,15 @@ Otherwise it raises the error as a deadlock, which is the only error for which o
 Only these procedures can find out whether a commit that ended with a temporary error was applied.
 ``?plugin=quorate_ndb_durable`` does the same, and waits until each commit is on disk.
 
+The plugin also watches the driver's connection, so that it knows of writes through a raw cursor. It cannot see a write
+that a stored function makes inside a SELECT.
+
 The installer ships this file as a standalone module, so it must not import anything from Quorate.
 """
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Callable
 from functools import partial
@@ -28,11 +32,14 @@ from sqlalchemy.engine import URL, Connection, CreateEnginePlugin, Engine
 from sqlalchemy.exc import InvalidRequestError
 
 _KEY = "quorate_ndb"
+_WATCH_KEY = "quorate_ndb_watch"
 # The attribute of an execution context that says how to handle a temporary error.
 _ON_ERROR = "quorate_ndb_on_error"
 _REPEAT = "repeat"
 _REPORT_DEADLOCK = "report a deadlock"
 _READ_ONLY_STATEMENTS = ("SELECT", "SHOW", "SET", "BEGIN", "START")
+# The driver's statements include their values, in which the single words FOR and LOCK are common.
+_LOCKING_READ = re.compile(r"\b(FOR\s+(UPDATE|SHARE)|LOCK\s+IN\s+SHARE)\b")
 # The statements that are safe to repeat. Other statements, such as CALL and ALTER, may have committed a part of their
 # work before they failed.
 _ATOMIC_STATEMENTS = ("SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE")
@@ -57,6 +64,32 @@ class _Transaction:
         self.aborted = False
 
 
+class _DriverWatch:
+    """Knows whether the PyMySQL connection *driver* has written or locked since its last commit.
+
+    SQLAlchemy has no event for a raw cursor, but each of PyMySQL's cursors calls its connection's ``query()``.
+    """
+
+    def __init__(self, driver: Any) -> None:
+        self.has_written = False
+        driver.query = partial(self._query, driver.query)
+        driver.commit = partial(self._end_transaction, driver.commit)
+        driver.rollback = partial(self._end_transaction, driver.rollback)
+
+    def _query(self, query: Callable[..., Any], sql: str | bytes, *arguments: Any, **options: Any) -> Any:
+        statement = (sql if isinstance(sql, str) else sql.decode("latin-1")).strip().upper()
+        if statement in ("COMMIT", "ROLLBACK"):
+            return self._end_transaction(partial(query, sql, *arguments, **options))
+        if not statement.startswith(_READ_ONLY_STATEMENTS) or _LOCKING_READ.search(statement):
+            self.has_written = True
+        return query(sql, *arguments, **options)
+
+    def _end_transaction(self, end: Callable[[], Any]) -> Any:
+        result = end()
+        self.has_written = False
+        return result
+
+
 class NdbPlugin(CreateEnginePlugin):
     """Emulate savepoints, and handle temporary errors."""
 
@@ -74,17 +107,20 @@ class NdbPlugin(CreateEnginePlugin):
         dialect.do_execute = partial(_run_statement, dialect.do_execute)
         dialect.do_executemany = partial(_run_statement, dialect.do_executemany)
         dialect.do_commit = partial(self._commit, dialect, dialect.do_commit)
+        event.listen(engine, "connect", _watch_driver)
         event.listen(engine, "begin", _begin)
         event.listen(engine, "before_cursor_execute", _execute)
         event.listen(engine, "commit", _raise_if_aborted)
 
     def _commit(self, dialect: Any, commit: Callable[[Any], None], pooled: Any) -> None:
         transaction = pooled.info.pop(_KEY, _Transaction())
-        if not transaction.has_written:
+        if not (transaction.has_written or _driver_has_written(pooled)):
             _retry(partial(commit, pooled), partial(commit, pooled), pooled)
         # Services run their schema migrations on MariaDB before conversion. The procedure does not exist there.
         elif self.commit_procedure and not dialect.is_mariadb:
             _retry(partial(_call, pooled, self.commit_procedure), partial(_call, pooled, self.resume_procedure), pooled)
+            if watch := pooled.info.get(_WATCH_KEY):
+                watch.has_written = False
         else:
             # A plain commit is not retried, because it may have been applied despite a temporary error. Only the commit
             # procedures can find that out, from their row in quorate.receipts.
@@ -145,8 +181,19 @@ def _is_temporary(error: Exception, driver: Any) -> bool:
     return error.args[:1] == (_TEMPORARY_ERROR,) and _TOO_LARGE not in str(error) and not driver.get_autocommit()
 
 
+def _watch_driver(driver: Any, record: Any) -> None:
+    if hasattr(driver, "query"):
+        record.info[_WATCH_KEY] = _DriverWatch(driver)
+
+
+def _driver_has_written(connection: Any) -> bool:
+    return _WATCH_KEY in connection.info and bool(connection.info[_WATCH_KEY].has_written)
+
+
 def _transaction(connection: Connection) -> _Transaction:
+    """Return the current transaction, after adding what raw cursors have done in it."""
     transaction: _Transaction = connection.info.setdefault(_KEY, _Transaction())
+    transaction.has_written |= _driver_has_written(connection)
     return transaction
 
 
