@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from quorate.admin.node.doctor.model import Check, Finding, Severity
 from quorate.admin.node.doctor.node import Node, Service
 from quorate.admin.node.doctor.resources import QUORATE
-from quorate.agents.common.filtered import Filtered
 from quorate.agents.openstack.api import ApiService
 from quorate.agents.openstack.rpc import RpcService
 from quorate.lib.system import libraries
@@ -38,7 +37,7 @@ def _inspect(node: Node) -> Iterator[Finding]:
     services = [service for service in node.services() if service.is_ours]
     for service in services:
         yield from _service_files(node, service)
-    for program, package in {"iptables": "iptables", "ss": "iproute2"}.items():
+    for program, package in {"iptables": "iptables", "nft": "nftables", "ss": "iproute2"}.items():
         if services and not node.which(program):
             yield missing(program, "ocf:quorate", package)
     yield from _libraries(node, services)
@@ -93,8 +92,6 @@ def _service_files(node: Node, service: Service) -> Iterator[Finding]:
     if (path := service.get("credentials_file")) and not node.host.files.exists(path):
         fix = "install the rendered configuration, or correct the parameter credentials_file"
         yield Finding(path, f"{path} does not exist, but the monitor of {service.resource.id} needs it", fix)
-    if isinstance(service.agent, Filtered) and service.agent.has_packet_filter() and not node.which("nft"):
-        yield missing("nft", f"the packet filter of {service.resource.id}", "nftables")
 
 
 def _libraries(node: Node, services: list[Service]) -> Iterator[Finding]:

@@ -15,6 +15,7 @@ REGION = "regionOne"
 
 _STACK = ("corosync", "pacemaker", "crmsh", "resource-agents", "iproute2", "procps", "psmisc", "socat", "logrotate")
 AGENT_LIBRARIES = (
+    "nftables",
     "python3-cryptography",
     "python3-keystoneauth1",
     "python3-pika",

@@ -17,7 +17,8 @@ NOVA_API = Resource("api", "ocf:quorate:nova-api")
 WITH_METRICS = Resource("sentinel", "ocf:quorate:sentinel", {"metrics_port": "9477"})
 VIP = Resource("vip", "ocf:heartbeat:IPaddr2")
 INSTALLED = (
-    *(f"/usr/bin/{each}" for each in ("corosync", "pacemakerd", "iptables", "ss", "fence_xvm", "nova-conductor")),
+    *(f"/usr/bin/{each}" for each in ("corosync", "pacemakerd", "fence_xvm", "nova-conductor")),
+    *(f"/usr/bin/{each}" for each in ("iptables", "nft", "ss")),
     *(f"{OCF_AGENTS}/quorate/{each}" for each in ("galera", "rabbitmq", "nova-conductor", "dashboard")),
     f"{OCF_AGENTS}/heartbeat/IPaddr2",
     f"{OCF_AGENTS}/quorate/nova-api",
@@ -54,6 +55,7 @@ def node_without(absent: str, *resources: Resource, name: str = "n1") -> FakeNod
         (GALERA, "mariadb.service", "mariadb.service", "install mariadb-server"),
         (GALERA, "mariadbd", "/usr/sbin/mariadbd", "parameter binary"),
         (GALERA, "iptables", "iptables", "install iptables"),
+        (Resource("sentinel", "ocf:quorate:sentinel"), "nft", "nft", "install nftables"),
         (GALERA, "ss", "ss", "install iproute2"),
         (WITH_ACCOUNT, "monitor.cnf", "/etc/monitor.cnf", "parameter credentials_file"),
         (RABBITMQ, "rabbitmqctl", "/usr/sbin/rabbitmqctl", "install rabbitmq-server"),

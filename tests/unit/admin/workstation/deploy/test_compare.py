@@ -174,7 +174,7 @@ def test_every_file_that_a_service_reads_at_its_start_names_that_service(example
 
 def test_every_library_of_the_node_package_is_installed_before_it() -> None:
     (depends,) = re.findall(r"^Depends: (.*)", (EXAMPLES.parent / "debian/control").read_text(), re.MULTILINE)
-    assert set(re.findall(r"python3-[\w-]+", depends)) == set(projects.AGENT_LIBRARIES)
+    assert set(re.findall(r"nftables|python3-[\w-]+", depends)) == set(projects.AGENT_LIBRARIES)
 
 
 def test_services_stop_together_only_if_they_could_not_work_beside_unchanged_peers() -> None:
