@@ -276,7 +276,7 @@ def deploy(
 @_common_options
 @click.argument("kinds", nargs=-1, required=True, type=click.Choice(KINDS))
 def rotate(kinds: tuple[str, ...], **common: Any) -> None:
-    """Replace Fernet keys, the services' passwords or the nodes' certificates, while the cluster serves.
+    """Replace Fernet keys, passwords, the nodes' certificates or the metadata secret, while the cluster serves.
 
     Nothing else is changed, even if the topology differs from the cluster. Valid tokens stay valid. The next rotation
     of the Fernet keys finishes one that was interrupted. Finish the other kinds with `quorate deploy`.

@@ -34,6 +34,7 @@ Sections = dict[str, dict[str, str]]
 Locate = Callable[[Deployed], Location]
 """Returns where one client reaches a service."""
 
+METADATA_SECRET_FILE = "metadata-proxy-secret"
 FRAGMENT = "60-quorate.conf"
 KEY_REPOSITORIES = {"fernet_tokens": "fernet-keys", "credential": "credential-keys"}
 HYPERVISOR_ACCOUNT = "hypervisor"
@@ -351,7 +352,7 @@ def _heat_key(secrets: Secrets) -> str:
 
 
 def _metadata_secret(secrets: Secrets) -> dict[str, str]:
-    return {"metadata_proxy_shared_secret": secrets.password("metadata-proxy-secret", forbidden="\\\"'$")}
+    return {"metadata_proxy_shared_secret": secrets.password(METADATA_SECRET_FILE, forbidden="\\\"'$")}
 
 
 def _warn_about_dependencies(site: Site, service: Deployed) -> None:

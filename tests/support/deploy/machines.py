@@ -452,7 +452,8 @@ class Machines:
         if "\ncheck_with corosync" in script and b"token: 3s" in files[COROSYNC][0]:
             return f"corosync rejects the new {COROSYNC}"
         for path in files.keys() & machine.files.keys():
-            old, new = (re.findall(rb"password = (\S+)", version[path][0]) for version in (machine.files, files))
+            pattern = rb"(?:password|shared_secret) = (\S+)"
+            old, new = (re.findall(pattern, version[path][0]) for version in (machine.files, files))
             if old != new and not replaces_passwords:
                 return f"{path} has another password"
         return ""

@@ -1,6 +1,6 @@
 """The planner of ``quorate rotate``: replace secrets, and touch no package, CIB or stopped node.
 
-Each kind of secret has its own module. This module combines their steps, so that each service restarts only once.
+The planner combines the steps of all kinds of secret, so that each service restarts only once.
 """
 
 from __future__ import annotations
@@ -19,13 +19,16 @@ from quorate.admin.workstation.deploy.session import Session
 from quorate.admin.workstation.deploy.site.keys import FERNET_KEYS
 from quorate.admin.workstation.deploy.steps import Plan, Step
 from quorate.admin.workstation.deploy.target.files import NodeFiles
+from quorate.admin.workstation.nodeconfig.openstack import METADATA_SECRET_FILE
 from quorate.admin.workstation.nodeconfig.render import Rendered, require_deployable
 from quorate.lib.cluster.parallel import call_each
 from quorate.lib.errors import Problem
 
 PASSWORDS = "passwords"
 CERTIFICATES = "certificates"
-KINDS = (FERNET_KEYS, PASSWORDS, CERTIFICATES)
+METADATA_SECRET = "metadata-secret"
+"""Not a part of PASSWORDS, because Nova accepts only one such secret, so that its rotation interrupts the metadata."""
+KINDS = (FERNET_KEYS, PASSWORDS, CERTIFICATES, METADATA_SECRET)
 _SAVE = "Save the new secrets in the site directory"
 
 
@@ -34,6 +37,8 @@ def plan_rotation(session: Session, kinds: Collection[str]) -> Plan:
     require_deployable(session.site)
     if FERNET_KEYS in kinds and "keystone" not in session.site.services:
         raise Problem("there are no Fernet keys to rotate: the topology must have keystone")
+    if METADATA_SECRET in kinds and "nova-metadata" not in session.site.services:
+        raise Problem("there is no metadata secret to rotate: the topology must have nova-metadata")
     with session.progress.step("examining the machines"):
         stored = session.use_secrets(session.directory.secrets()).values
         if set(kinds) == {FERNET_KEYS}:
@@ -133,6 +138,12 @@ def _render_new_secrets(session: Session, files: NodeFiles, kinds: Collection[st
         summaries.append(rotate_passwords.discard_passwords(secrets))
         files.render(secrets)
         pending |= {markers.PASSWORDS, markers.OLD_ACCOUNTS}
+    if METADATA_SECRET in kinds:
+        secrets = session.secrets.values
+        del secrets[METADATA_SECRET_FILE]
+        summaries.append("Replace the metadata secret. Instances get no metadata until you update the hypervisors.")
+        files.render(secrets)
+        pending |= {markers.PASSWORDS}
     nodes = [_compare_node(session, files, node, present=present, reissued=reissued) for node in session.cluster.nodes]
     return [replace(node, pending=pending) for node in nodes], summaries
 

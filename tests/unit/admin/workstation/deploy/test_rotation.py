@@ -25,6 +25,7 @@ from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.admin.workstation.nodeconfig.site import Site
 from quorate.agents.openstack.fernet import compatible_nodes
 from quorate.lib.errors import Problem
+from tests.support.deploy.interruptions import Kind, interruptions, require_finished
 from tests.support.deploy.sites import build, nodes, topology
 from tests.support.deploy.workstation import SERVICES, Workstation, described
 
@@ -35,6 +36,7 @@ LIFETIME = HOUR + 2 * DAY
 NODES = ("n1", "n2", "n3")
 NOVA = "/etc/nova/nova.conf.d/60-quorate.conf"
 BASE = build(services="{galera: {}, rabbitmq: {}, keystone: {}, nova-api: {}, heat-api: {}}")
+WITH_METADATA = described(services=SERVICES.replace("keystone: {}", "keystone: {}, nova-metadata: {}"))
 Files = dict[str, bytes]
 
 
@@ -256,13 +258,26 @@ def test_old_accounts_remain_until_their_last_client_has_gone(
     assert len(removals) == 1
 
 
-def test_a_deleted_metadata_secret_is_replaced_on_all_nodes(workstation: Workstation, tmp_path: Path) -> None:
-    with_metadata = described(services=SERVICES.replace("keystone: {}", "keystone: {}, nova-metadata: {}"))
-    workstation.run("deploy --yes", with_metadata)
+@pytest.mark.parametrize("kinds", ["metadata-secret", "passwords metadata-secret"])
+def test_the_metadata_secret_is_replaced_on_all_nodes(workstation: Workstation, tmp_path: Path, kinds: str) -> None:
+    workstation.run("deploy --yes", WITH_METADATA)
     (secret,) = tmp_path.rglob("secrets/metadata-proxy-secret")
     old = secret.read_bytes().strip()
-    secret.unlink()
-    workstation.run("deploy --yes", with_metadata)
+    workstation.run(f"rotate {kinds} --yes", WITH_METADATA)
+    new = secret.read_bytes().strip()
+    assert new != old
     for node in NODES:
-        assert old not in workstation.machines[node].read(NOVA)
-        assert secret.read_bytes().strip() in workstation.machines[node].read(NOVA)
+        assert new in workstation.machines[node].read(NOVA)
+
+
+def test_deploy_finishes_a_rotation_of_the_metadata_secret(workstation: Workstation, tmp_path: Path) -> None:
+    rotation = Kind("rotate metadata-secret", WITH_METADATA)
+    workstation.run("deploy --yes", WITH_METADATA)
+    snapshots = interruptions(workstation, rotation)
+    resumed = Workstation(tmp_path, snapshots[len(snapshots) // 2])
+    resumed.run("deploy --yes", WITH_METADATA)
+    require_finished(resumed, rotation)
+
+
+def test_a_site_without_the_metadata_api_has_no_such_secret(workstation: Workstation) -> None:
+    assert "must have nova-metadata" in workstation.run("rotate metadata-secret --yes", code=2)

@@ -245,3 +245,21 @@ def test_a_fragment_is_refused_without_its_tls_plugin(tmp_path: Path) -> None:
     own = [replace(file, group="root") for file in files if file.path.endswith("placement.conf.d/60-quorate.conf")]
     assert b"needs the plugin quorate_tls" in run_script(tmp_path, own).stderr
     assert run_script(tmp_path, own, "--from-deploy", "--dry-run").returncode == 0
+
+
+def test_a_new_metadata_secret_counts_as_another_password(tmp_path: Path) -> None:
+    """This is why only ``quorate rotate`` can replace it. The simulated machines refuse in the same way."""
+    services = "{galera: {}, rabbitmq: {}, nova-metadata: {parameters: {user: root}}}"
+    topology = parse_topology(
+        f"nodes: [{{name: a, address: 192.0.2.1}}]\nfencing: none\ntls: sst\nservices: {services}"
+    )
+    secrets = Secrets({})
+    render(topology, secrets)
+
+    def install_nova(secret: bytes, *options: str) -> subprocess.CompletedProcess[bytes]:
+        files = render(topology, Secrets(secrets.values | {"metadata-proxy-secret": secret})).files["a"]
+        return run_script(tmp_path, [file for file in files if file.path.startswith("/etc/nova/")], *options)
+
+    assert install_nova(b"old").returncode == 0
+    assert b"another password (metadata_proxy_shared_secret)" in install_nova(b"new", "--from-deploy").stderr
+    assert install_nova(b"new", "--replace-passwords").returncode == 0
