@@ -274,7 +274,7 @@ def _strongest(situation: Situation, suspicions: Collection[Suspicion], service:
         each
         for each in suspicions
         if each.node in situation.clusters[service]
-        if each.service == service or (each.service == WHOLE_NODE and not each.is_own_report)
+        if each.service == service or each.fails_peers()
     ]
     return max(relevant, key=lambda suspicion: suspicion.seconds, default=None)
 
@@ -400,7 +400,7 @@ def _has_returned(situation: Situation, ban: Penalty) -> bool:
 def _useless(situation: Situation, previous: Judgement, suspicions: Collection[Suspicion]) -> tuple[str, float, float]:
     now = situation.now
     node, since, seen_at = previous.useless
-    failing = [each.node for each in suspicions if each.service == WHOLE_NODE and not each.is_own_report]
+    failing = [each.node for each in suspicions if each.fails_peers()]
     if node in failing:
         return node, since, now
     if now - seen_at < WINDOW and node not in situation.absent:

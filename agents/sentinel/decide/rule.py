@@ -102,6 +102,13 @@ class Suspicion:
     evidence: str
     is_own_report: bool = False
 
+    def fails_peers(self) -> bool:
+        """Return whether several of the node's services fail the peers' plain requests.
+
+        Other evidence against a whole node leads only to its withdrawal.
+        """
+        return self.service == WHOLE_NODE and self.request is Request.PLAIN and not self.is_own_report
+
 
 def suspicions(situation: Situation) -> list[Suspicion]:
     """Return every current outlier. For each service on a node, the strongest evidence comes first."""
@@ -194,9 +201,14 @@ def _baseline(situation: Situation, observer: str, target: Target) -> list[float
         # Compare a floating address with the slowest instance, because the proxy behind the address uses all instances,
         # and any of them can explain its delay.
         return [max(elsewhere)]
-    if _is_api(situation, target.service):
+    has_late_member = any(
+        other.node == target.node and other.service in situation.clusters and lateness.alone >= WITHDRAW_AFTER
+        for other, lateness in row.items()
+        if other.request is not Request.LED_QUEUE
+    )
+    if _is_api(situation, target.service) and not has_late_member:
         # Raise the baseline while the database or the broker is late, because all workers of an API can then be blocked
-        # on any node, by chance.
+        # on any node, by chance. A late API beside the member that causes the delay is probably no coincidence.
         shared = [lateness.seconds for other, lateness in row.items() if other.request is Request.OWN_CHECK]
         return [max(seconds, *shared, 0.0) for seconds in elsewhere]
     return elsewhere
@@ -305,14 +317,19 @@ def _isolation(situation: Situation) -> Iterator[Suspicion]:
 
 
 def _whole_nodes(situation: Situation, found: Collection[Suspicion]) -> Iterator[Suspicion]:
-    """Yield a suspicion of each whole node on which several services fail plain requests.
+    """Yield a suspicion of each whole node on which one service fails plain requests, and another is an outlier too.
 
     The machine is the only thing that those services have in common.
     """
-    plain = [each for each in found if each.request is Request.PLAIN and each.service and " " not in each.service]
-    for node in sorted({suspicion.node for suspicion in plain}):
-        strongest, *others = (suspicion for suspicion in plain if suspicion.node == node)
-        has_only_apis = all(_is_api(situation, each.service) for each in (strongest, *others))
-        if others and not (has_only_apis and node in situation.reports):
-            services = ", ".join(sorted(each.service for each in (strongest, *others)))
-            yield replace(strongest, service=WHOLE_NODE, evidence=f"{strongest.evidence}. This concerns {services}")
+    of_services = [each for each in found if each.service and " " not in each.service and not each.is_own_report]
+    for node in sorted({each.node for each in of_services if each.request is Request.PLAIN}):
+        late = [each for each in of_services if each.node == node]
+        plain = [each for each in late if each.request is Request.PLAIN]
+        for evidence in (plain, late):
+            services = sorted({each.service for each in evidence})
+            has_only_apis = all(_is_api(situation, service) for service in services)
+            if len(services) > 1 and not (has_only_apis and node in situation.reports):
+                cause = plain[0] if evidence is plain else next(each for each in late if each not in plain)
+                concerned = ", ".join(services)
+                yield replace(cause, service=WHOLE_NODE, evidence=f"{cause.evidence}. This concerns {concerned}")
+                break

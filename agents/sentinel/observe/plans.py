@@ -118,9 +118,7 @@ class Planner:
     def _http_plan(self, listener: HttpListener, *, is_proxy: bool, is_expected: bool, is_guess: bool) -> Plan:
         return Plan(
             key=listener,
-            # Pad the request to a full packet only for a proxy. If large packets are lost, a padded request to an API
-            # would keep a worker waiting for the rest of the request.
-            probe=lambda _: http_requests(self._host, listener, _PADDING if is_proxy else "", scale=self._scale),
+            probe=lambda _: http_requests(self._host, listener, is_proxy=is_proxy, scale=self._scale),
             interval=ADDRESS_INTERVAL if is_proxy else HTTP_INTERVAL,
             allowance=HTTP_ALLOWANCE * self._scale,
             is_expected=is_expected,
@@ -129,11 +127,14 @@ class Planner:
 
 
 @contextmanager
-def http_requests(host: Host, listener: HttpListener, padding: str, *, scale: float) -> Iterator[Send]:
-    """Yield the function that opens a new connection, and sends a request with this *padding* if that is due.
+def http_requests(host: Host, listener: HttpListener, *, is_proxy: bool, scale: float) -> Iterator[Send]:
+    """Yield the function that opens a new connection, and sends a request. A status from 502 to 504 is a failure.
 
-    A request is due after HTTP_INTERVAL, and after any slow request. A status from 502 to 504 is a failure.
+    If the *listener* is a proxy's, a connection gets a request only after HTTP_INTERVAL, or after a slow request.
     """
+    # Pad the request to a full packet only for a proxy. If large packets are lost, a padded request to an API would
+    # keep a worker waiting for the rest of the request.
+    padding = _PADDING if is_proxy else ""
     # Apache answers this request without calling Horizon, and an API answers it without a database query.
     request = f"OPTIONS / HTTP/1.0\r\nHost: {with_port(*listener.endpoint)}\r\nX-Padding: {padding}\r\n\r\n"
     due_at = 0.0
@@ -155,7 +156,7 @@ def http_requests(host: Host, listener: HttpListener, padding: str, *, scale: fl
                 session = stream.session
         if status in (b"502", b"503", b"504"):
             raise HealthCheckError(f"{connection.label} answered with the status {status.decode()}")
-        if time.monotonic() - started < HTTP_ALLOWANCE:
+        if is_proxy and time.monotonic() - started < HTTP_ALLOWANCE:
             due_at = started + HTTP_INTERVAL - INTERVAL
 
     yield send

@@ -26,6 +26,8 @@ TIMEOUT = 8.0
 RETRY_INTERVAL = 1.0
 """Seconds between two attempts while a service refuses the request, because the service may log each attempt."""
 UNPROVEN_INTERVAL = 5.0
+SUSPECT_INTERVAL = 0.75
+"""The maximum seconds between two requests to any target on a node that has a late target."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -85,9 +87,11 @@ class Prober:
         self._is_closed = True
         self._wake.set()
 
-    def hurry(self) -> None:
-        """Send the next request now."""
-        if not self._is_unproven():
+    def hurry(self, last_before: float = math.inf) -> None:
+        """Send the next request now, unless the last request has ended after the monotonic time *last_before*."""
+        last = self._last
+        has_paused = last_before == math.inf or (last is not None and last[1] <= last_before and not self._sent_at)
+        if has_paused and not self._is_unproven():
             self._wake.set()
 
     def _pause(self, seconds: float) -> None:
@@ -167,15 +171,18 @@ class Probes:
         """Return the known results of :meth:`Prober.delay`.
 
         When a target is late for the first time in WINDOW, the other targets of its service and of its node are tested
-        at once. Doing that more often would add to the load of a cluster that is only busy.
+        at once. Doing that more often would add to the load of a cluster that is only busy. A slow node's API is late
+        only once requests have queued up there, so that node's targets are then tested every SUSPECT_INTERVAL.
         """
         results = ((target, prober.delay(now, counts_from)) for target, prober in self._probers.items())
         delays = {target: delay for target, delay in results if delay is not None}
         late = {target for target, delay in delays.items() if delay >= LATE}
         recent = {target: at for target, at in self._late_at.items() if now - at < WINDOW}
         newly_late, self._late_at = late - recent.keys(), recent | dict.fromkeys(late, now)
-        for target, prober in self._probers.items() if newly_late else ():
+        for target, prober in self._probers.items() if late else ():
             is_related = any(target.service == other.service or target.node == other.node for other in newly_late)
             if is_related and prober.plan.interval > INTERVAL:
                 prober.hurry()
+            elif any(target.node == other.node for other in late):
+                prober.hurry(last_before=now - SUSPECT_INTERVAL)
         return delays

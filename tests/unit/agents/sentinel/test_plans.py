@@ -88,7 +88,7 @@ def test_only_named_listeners_are_tested_with_and_without_tls(proxy: Proxy) -> N
     listeners = read_listeners(RealHost(), proxy.socket, Deadline(time, 10))
     assert listeners == [proxy.listener, HttpListener("api", ("127.0.0.11", proxy.port), has_tls=True)]
     for listener in listeners:
-        with http_requests(RealHost(), listener, "", scale=50) as send:
+        with http_requests(RealHost(), listener, is_proxy=True, scale=50) as send:
             send(Deadline(time, 10))
 
 
@@ -102,7 +102,9 @@ def test_only_the_first_request_makes_a_full_handshake(proxy: Proxy, monkeypatch
 
     monkeypatch.setattr(ssl.SSLObject, "do_handshake", record)
     monkeypatch.setattr(plans, "HTTP_INTERVAL", 0.0)
-    with http_requests(RealHost(), HttpListener("api", ("127.0.0.11", proxy.port), has_tls=True), "", scale=50) as send:
+    with http_requests(
+        RealHost(), HttpListener("api", ("127.0.0.11", proxy.port), has_tls=True), is_proxy=True, scale=50
+    ) as send:
         for _ in range(3):
             send(Deadline(time, 10))
     assert resumed == [False, True, True]
@@ -113,11 +115,11 @@ def test_proxy_without_a_server_fails_the_next_request_that_is_due(
 ) -> None:
     monkeypatch.setattr(plans, "HTTP_INTERVAL", 600.0)
     monkeypatch.setattr(plans, "HTTP_ALLOWANCE", 600.0)
-    with http_requests(RealHost(), proxy.listener, "", scale=50) as send:
+    with http_requests(RealHost(), proxy.listener, is_proxy=True, scale=50) as send:
         send(Deadline(time, 10))
         proxy.fail_on(ADDRESS)
         send(Deadline(time, 10))
-    with http_requests(RealHost(), proxy.listener, "", scale=50) as send:
+    with http_requests(RealHost(), proxy.listener, is_proxy=True, scale=50) as send:
         for _ in range(2):
             with pytest.raises(HealthCheckError, match="503"):
                 send(Deadline(time, 10))
@@ -125,7 +127,7 @@ def test_proxy_without_a_server_fails_the_next_request_that_is_due(
 
 def test_connection_that_only_the_kernel_accepts_is_no_answer() -> None:
     with socket.create_server(("127.0.0.1", 0)) as hung:
-        requests = http_requests(RealHost(), HttpListener("api", hung.getsockname()), "", scale=50)
+        requests = http_requests(RealHost(), HttpListener("api", hung.getsockname()), is_proxy=True, scale=50)
         with requests as send, pytest.raises(HealthCheckError) as caught:
             send(Deadline(time, 0.05))
     assert caught.value.timed_out

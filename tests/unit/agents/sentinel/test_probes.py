@@ -111,3 +111,21 @@ def test_guess_counts_once_it_has_been_answered(server: Server) -> None:
     server.error = UNREACHABLE
     server.follow(is_guess=True)
     until(lambda: server.delay() == math.inf, 20)
+
+
+def test_api_beside_a_late_target_is_tested_again_and_again(server: Server) -> None:
+    """A slow node's API can still answer the first request in time."""
+    apis = {node: Server() for node in ("n2", "n3")}
+    plans = {
+        Target(node, "keystone"): Plan(key=1, probe=lambda _, api=api: nullcontext(api.send), interval=3600)
+        for node, api in apis.items()
+    }
+    server.may_answer.clear()
+    server.probes.follow({TARGET: Plan(key=1, probe=lambda _: nullcontext(server.send), interval=0.01), **plans})
+
+    def requests_after_a_sample() -> int:
+        server.delay(ahead=probes.SUSPECT_INTERVAL)
+        return apis["n2"].requests
+
+    until(lambda: requests_after_a_sample() >= 3, 20)
+    assert apis["n3"].requests <= 1

@@ -196,6 +196,22 @@ def test_late_api_is_not_withdrawn_while_the_database_waits(site: Site, database
     assert bool(site.steps(EscalationStep.WITHDRAW)) != database_waits
 
 
+def test_slow_node_is_withdrawn_although_its_servers_still_answer_plain_requests(site: Site) -> None:
+    """Regression: its own database member delayed all commits, which then hid its late API for a whole window."""
+    site.faults = [unanswered(site, "n3", "galera", request=Request.CAUSAL_READ), holds_up(site, "n3", "galera")]
+    site.faults.append(unanswered(site, "n3", "keystone"))
+    site.run(4)
+    assert site.first(EscalationStep.WITHDRAW, "n3", WHOLE_NODE) <= 2
+
+
+def test_desynced_member_beside_a_late_api_gets_no_node_evicted(site: Site) -> None:
+    site.faults = [unanswered(site, "n3", "galera", request=Request.CAUSAL_READ), unanswered(site, "n3", "keystone")]
+    site.faults.append(holds_up(site, "n3", "rabbitmq"))
+    site.run(70)
+    assert site.first(EscalationStep.WITHDRAW, "n3", WHOLE_NODE) <= 2
+    assert not site.steps(EscalationStep.CUT_OFF, EscalationStep.EVICT)
+
+
 @pytest.mark.parametrize(("delay", "alone"), [(0.5, 0.0), (1.0, 0.25)])
 def test_short_wait_for_a_cpu_is_no_outlier(delay: float, alone: float) -> None:
     target = Target("n1", "ndb-data", Request.CPU_TIME)
