@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from quorate.agents.common.engine import Request
-from quorate.agents.sentinel.decide.reports import EscalationStep, Target
+from quorate.agents.sentinel.decide.reports import WHOLE_NODE, EscalationStep, Target
 from tests.support.simulated_sentinels import TICK, Site
 
 RECORDINGS = Path(__file__).with_name("recordings")
@@ -50,3 +50,10 @@ def replay(name: str) -> Site:
 def test_only_the_sick_members_are_cut_off(name: str, removed: set[tuple[str, str]]) -> None:
     site = replay(name)
     assert {(node, service) for _, node, service in site.steps(EscalationStep.CUT_OFF, EscalationStep.EVICT)} == removed
+
+
+def test_slow_holder_is_withdrawn_while_its_database_still_delays_the_commits() -> None:
+    """The node has a tenth of a core. The recording ends 5 s after the fault began."""
+    steps = replay("slow-holder").steps()
+    assert (EscalationStep.WITHDRAW, "n1", WHOLE_NODE) in steps
+    assert {node for _, node, _ in steps} == {"n1"}
