@@ -74,7 +74,7 @@ def request(
         if tls is not None:
             from quorate.lib.probes import tls as tls_client
 
-            stream = tls_client.TlsConnection(connection, tls, split_port(authority)[0])
+            stream = tls_client.TlsConnection(connection, tls, split_port(authority)[0], resumes=True)
         stream.send(f"{head}{headers}Connection: close\r\n\r\n{body}".encode())
         data = b""
         while b"\n" not in data and len(data) < MAX_STATUS_LINE:

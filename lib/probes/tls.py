@@ -6,6 +6,8 @@ This is a separate module because importing ``ssl`` costs as much as all other i
 from __future__ import annotations
 
 import ssl
+import time
+from functools import lru_cache
 
 from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
 from quorate.lib.system.files import RealFiles
@@ -22,9 +24,21 @@ if TYPE_CHECKING:
 
 # OpenSSL's reasons when an HTTP server answers the handshake in plain text.
 NOT_TLS = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "PACKET_LENGTH_TOO_LONG")
+SESSION_LIFETIME = 30.0
+"""Seconds for which a TLS session is resumed. A full handshake then verifies the server's certificate again."""
+_MAX_SESSIONS = 256
+
+# By context, server and server name: the last session, and the monotonic time at which its first handshake expires.
+_sessions: dict[tuple[ssl.SSLContext, str, str], tuple[ssl.SSLSession | None, float]] = {}
 
 
+@lru_cache(maxsize=16)
 def client_context(authorities: bytes | None = None, *, check_name: bool = False) -> ssl.SSLContext:
+    """Like :func:`new_context`, but share the context, which must not be changed. Only so can a session be resumed."""
+    return new_context(authorities, check_name=check_name)
+
+
+def new_context(authorities: bytes | None = None, *, check_name: bool = False) -> ssl.SSLContext:
     """Return a context that trusts only the PEM certificates in *authorities*, or verifies nothing if that is None.
 
     Raises OSError or ValueError if *authorities* contains no certificate.
@@ -56,7 +70,8 @@ def load_identity(context: ssl.SSLContext, certificate: str, key: str) -> None:
 class TlsConnection:
     """Upgrades *connection* to TLS using *context*. Raises TlsVerificationError if the handshake fails.
 
-    With the :attr:`session` of an earlier connection, the server need not send its certificate or sign anything.
+    With *resumes*, it uses the session of this process's last such connection to the same server. The server then need
+    not send its certificate or sign anything.
     """
 
     def __init__(
@@ -64,24 +79,24 @@ class TlsConnection:
         connection: ProbeConnection,
         context: ssl.SSLContext,
         server_name: str = "",
-        session: ssl.SSLSession | None = None,
+        *,
+        resumes: bool = False,
     ) -> None:
+        self._session_key = (context, connection.label, server_name) if resumes else None
+        session, expires_at = _sessions.pop(self._session_key, (None, 0.0)) if self._session_key else (None, 0.0)
+        now = time.monotonic()
         self.label = connection.label
         self._connection = connection
         self._incoming = ssl.MemoryBIO()
         self._outgoing = ssl.MemoryBIO()
         self._channel = context.wrap_bio(
-            self._incoming, self._outgoing, server_hostname=server_name or None, session=session
+            self._incoming,
+            self._outgoing,
+            server_hostname=server_name or None,
+            session=session if now < expires_at else None,
         )
         self._until_done(self._channel.do_handshake)
-
-    @property
-    def session(self) -> ssl.SSLSession | None:
-        """The TLS session, with which a later connection that has the same context can skip the full handshake.
-
-        With TLS 1.3, the session is available only after the server's first data has arrived.
-        """
-        return self._channel.session
+        self._session_expires_at = expires_at if self._channel.session_reused else now + SESSION_LIFETIME
 
     def send(self, data: bytes) -> None:
         self._until_done(lambda: self._channel.write(data))
@@ -91,6 +106,10 @@ class TlsConnection:
         data = self._until_done(lambda: self._channel.read(size))
         if not data:
             raise HealthCheckError(f"{self.label} closed the connection without an answer")
+        # With TLS 1.3, the session is available only after the server's first data has arrived.
+        if self._session_key and len(_sessions) < _MAX_SESSIONS:
+            _sessions[self._session_key] = (self._channel.session, self._session_expires_at)
+            self._session_key = None
         return data
 
     def _until_done(self, step: Callable[[], _Result]) -> _Result:

@@ -14,7 +14,7 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
-from quorate.lib.probes.tls import client_context, load_identity
+from quorate.lib.probes.tls import load_identity, new_context
 from quorate.lib.system.files import RealFiles
 
 DIRECTORY = "/etc/rabbitmq/quorate-tls"
@@ -31,7 +31,7 @@ def relayed(broker: tuple[str, int], timeout: float) -> Iterator[tuple[str, int]
 
     The relay ends with its connection, or after *timeout* seconds of silence.
     """
-    context = client_context(RealFiles().read_secret(f"{DIRECTORY}/erlang-ca.pem"))
+    context = new_context(RealFiles().read_secret(f"{DIRECTORY}/erlang-ca.pem"))
     load_identity(context, CERTIFICATE, f"{DIRECTORY}/erlang.key")
     with socket.create_server(("127.0.0.1", 0)) as listener:
         listener.settimeout(timeout)

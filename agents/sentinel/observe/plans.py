@@ -6,14 +6,13 @@ import time
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
-from ssl import SSLSession
 from typing import TYPE_CHECKING
 
 from quorate.agents.common.engine import Engine, Peer, Request, Send
 from quorate.agents.sentinel.decide.reports import NOT_READY, Situation, Target
 from quorate.agents.sentinel.decide.rule import LATE
 from quorate.agents.sentinel.observe.listeners import HttpListener
-from quorate.agents.sentinel.observe.probes import INTERVAL, Plan
+from quorate.agents.sentinel.observe.probes import INTERVAL, SUSPECT_INTERVAL, Plan
 from quorate.lib.probes import tls
 from quorate.lib.probes.tcp import HealthCheckError, ProbeConnection
 from quorate.lib.system.addresses import with_port
@@ -130,7 +129,8 @@ class Planner:
 def http_requests(host: Host, listener: HttpListener, *, is_proxy: bool, scale: float) -> Iterator[Send]:
     """Yield the function that opens a new connection, and sends a request. A status from 502 to 504 is a failure.
 
-    If the *listener* is a proxy's, a connection gets a request only after HTTP_INTERVAL, or after a slow request.
+    After a quick request, further connections get no request for SUSPECT_INTERVAL, or for HTTP_INTERVAL if the
+    *listener* is a proxy's.
     """
     # Pad the request to a full packet only for a proxy. If large packets are lost, a padded request to an API would
     # keep a worker waiting for the rest of the request.
@@ -138,10 +138,9 @@ def http_requests(host: Host, listener: HttpListener, *, is_proxy: bool, scale: 
     # Apache answers this request without calling Horizon, and an API answers it without a database query.
     request = f"OPTIONS / HTTP/1.0\r\nHost: {with_port(*listener.endpoint)}\r\nX-Padding: {padding}\r\n\r\n"
     due_at = 0.0
-    session: SSLSession | None = None
 
     def send(deadline: Deadline) -> None:
-        nonlocal due_at, session
+        nonlocal due_at
         started = time.monotonic()
         with ProbeConnection(host, listener.endpoint, deadline.within(LATE * scale)) as connection:
             if started < due_at:
@@ -149,15 +148,13 @@ def http_requests(host: Host, listener: HttpListener, *, is_proxy: bool, scale: 
             # Give up on this request early. The proxy may have sent it to a hung instance, and that one request must
             # not count as late for the whole window.
             connection.deadline = deadline.within(2 * HTTP_ALLOWANCE * scale)
-            stream = tls.TlsConnection(connection, _TLS, session=session) if listener.has_tls else connection
+            stream = tls.TlsConnection(connection, _TLS, resumes=True) if listener.has_tls else connection
             stream.send(request.encode())
             status = stream.receive(4096).partition(b" ")[2][:3]
-            if isinstance(stream, tls.TlsConnection):
-                session = stream.session
         if status in (b"502", b"503", b"504"):
             raise HealthCheckError(f"{connection.label} answered with the status {status.decode()}")
-        if is_proxy and time.monotonic() - started < HTTP_ALLOWANCE:
-            due_at = started + HTTP_INTERVAL - INTERVAL
+        if time.monotonic() - started < HTTP_ALLOWANCE:
+            due_at = started + (HTTP_INTERVAL - INTERVAL if is_proxy else SUSPECT_INTERVAL)
 
     yield send
 

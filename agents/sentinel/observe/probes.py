@@ -27,7 +27,7 @@ RETRY_INTERVAL = 1.0
 """Seconds between two attempts while a service refuses the request, because the service may log each attempt."""
 UNPROVEN_INTERVAL = 5.0
 SUSPECT_INTERVAL = 0.75
-"""The maximum seconds between two requests to any target on a node that has a late target."""
+"""The maximum seconds between two requests to any target on the only node that has late targets."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -172,7 +172,7 @@ class Probes:
 
         When a target is late for the first time in WINDOW, the other targets of its service and of its node are tested
         at once. Doing that more often would add to the load of a cluster that is only busy. A slow node's API is late
-        only once requests have queued up there, so that node's targets are then tested every SUSPECT_INTERVAL.
+        only once requests have queued up there, so the only node with late targets is tested every SUSPECT_INTERVAL.
         """
         results = ((target, prober.delay(now, counts_from)) for target, prober in self._probers.items())
         delays = {target: delay for target, delay in results if delay is not None}
@@ -183,6 +183,6 @@ class Probes:
             is_related = any(target.service == other.service or target.node == other.node for other in newly_late)
             if is_related and prober.plan.interval > INTERVAL:
                 prober.hurry()
-            elif any(target.node == other.node for other in late):
+            elif all(target.node == other.node for other in late):
                 prober.hurry(last_before=now - SUSPECT_INTERVAL)
         return delays

@@ -8,6 +8,7 @@ import ssl
 import subprocess
 import time
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -26,8 +27,9 @@ from quorate.agents.sentinel.decide.reports import (
 from quorate.agents.sentinel.observe import plans
 from quorate.agents.sentinel.observe.listeners import HttpListener, read_listeners
 from quorate.agents.sentinel.observe.plans import Planner, http_requests
+from quorate.lib.probes import http, tls
 from quorate.lib.probes.haproxy import ask
-from quorate.lib.probes.tcp import HealthCheckError
+from quorate.lib.probes.tcp import HealthCheckError, TlsVerificationError
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
 from tests.support.waiting import until
@@ -92,22 +94,46 @@ def test_only_named_listeners_are_tested_with_and_without_tls(proxy: Proxy) -> N
             send(Deadline(time, 10))
 
 
-def test_only_the_first_request_makes_a_full_handshake(proxy: Proxy, monkeypatch: pytest.MonkeyPatch) -> None:
-    resumed = []
+@pytest.fixture
+def resumed(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
+    """For each TLS handshake, whether it has resumed a session."""
+    results = []
     handshake = ssl.SSLObject.do_handshake
 
     def record(channel: ssl.SSLObject) -> None:
         handshake(channel)
-        resumed.append(channel.session_reused)
+        results.append(channel.session_reused)
 
     monkeypatch.setattr(ssl.SSLObject, "do_handshake", record)
+    return results
+
+
+def test_only_the_first_request_makes_a_full_handshake(
+    proxy: Proxy, resumed: list[bool], monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(plans, "HTTP_INTERVAL", 0.0)
-    with http_requests(
-        RealHost(), HttpListener("api", ("127.0.0.11", proxy.port), has_tls=True), is_proxy=True, scale=50
-    ) as send:
+    listener = HttpListener("api", ("127.0.0.11", proxy.port), has_tls=True)
+    with http_requests(RealHost(), listener, is_proxy=True, scale=50) as send:
         for _ in range(3):
             send(Deadline(time, 10))
     assert resumed == [False, True, True]
+
+
+@pytest.mark.parametrize(("lifetime", "expected"), [(600.0, [False, True, True]), (0.0, [False, False, False])])
+def test_health_checks_resume_a_session_until_it_expires(
+    proxy: Proxy, resumed: list[bool], monkeypatch: pytest.MonkeyPatch, lifetime: float, expected: list[bool]
+) -> None:
+    monkeypatch.setattr(tls, "SESSION_LIFETIME", lifetime)
+    for _ in range(3):
+        http.request(RealHost(), ("127.0.0.11", proxy.port), "/", Deadline(time, 10), tls=tls.client_context())
+    assert resumed == expected
+
+
+def test_session_of_an_unverified_check_does_not_pass_a_verification(proxy: Proxy) -> None:
+    request = partial(http.request, RealHost(), ("127.0.0.11", proxy.port), "/", Deadline(time, 10))
+    request(tls=tls.client_context())
+    with pytest.raises(TlsVerificationError):
+        request(tls=ssl.create_default_context())
 
 
 def test_proxy_without_a_server_fails_the_next_request_that_is_due(
