@@ -179,7 +179,10 @@ def _seen_by_peers(situation: Situation, target: Target) -> Iterator[Suspicion]:
         # Count only the time in which the target was far slower than the other nodes. If all hosts are busy, one host
         # can be a little slower for a long time without being faulty.
         outlying = Lateness(measured.alone, measured.is_current)
-        if observer != target.node and _is_outlier(outlying, _baseline(situation, observer, target), WITHDRAW_AFTER):
+        # The baseline is costly, and on a busy cluster most targets are late without being slower than the others.
+        if observer == target.node or outlying.seconds < WITHDRAW_AFTER:
+            continue
+        if _is_outlier(outlying, _baseline(situation, observer, target), WITHDRAW_AFTER):
             witnessed[observer] = outlying
     if target.address:
         service, subject = f"address {target.address}", f"requests to {target.service} through {target.address}"

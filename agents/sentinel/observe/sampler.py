@@ -58,7 +58,10 @@ class Sampler:
         if self._retransmissions.needs_measuring(now):
             ports = {service: engine.replication_ports for service, engine in engines.items()}
             nodes = {address: node for node, address in addresses.items()}
-            self._tasks.start("count the retransmissions", partial(self._retransmissions.measure, ports, nodes))
+            measure = partial(self._retransmissions.measure, ports, nodes)
+            # A busy host retransmits all the time, and listing its sockets for every sample would add to its load.
+            interval = 0.0 if self._retransmissions.lossy else 1.5 * INTERVAL
+            self._tasks.start("count the retransmissions", measure, interval=interval)
         delays = {**further, **self.probes.delays(now, self._counts_from)}
         for service, engine in engines.items():
             for node in addresses.keys() & engine.nodes if engine.replication_ports else ():
