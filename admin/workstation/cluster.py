@@ -32,7 +32,7 @@ from quorate.lib.untrusted import printable
 
 _POLL_INTERVAL = 0.5
 """The minimum time between status checks, in seconds."""
-_LONG_POLL_INTERVAL = 4.0
+_LONG_POLL_INTERVAL = 10.0
 """The maximum time between status checks, in seconds."""
 _CLEANUP_TIMEOUT = 150
 """Seconds for which a cleanup may wait for running operations."""
