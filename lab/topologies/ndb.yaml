@@ -22,7 +22,9 @@ fencing:
       secret_file: /etc/quorate/fencing.secret
 
 services:
-  ndb-mgmd: {}
+  ndb-mgmd:
+    # Three data nodes share two cores, so each gets one thread instead of four (docs/guides/ndb.md).
+    parameters: {options: "ThreadConfig=main={count=0},rep={count=0},ldm={count=0},recv={count=1}"}
   ndb-data: {}
   ndb-sql: {}
   rabbitmq:

@@ -36,6 +36,8 @@ else
     rm /usr/sbin/policy-rc.d
     systemctl enable ssh
     systemctl disable memcached
+    # Only some tests use the command pcs, and none uses its daemon.
+    systemctl disable pcsd pcsd-ruby || true
     # Debian starts 32 workers on each machine. On the shared host, they would need minutes only to load their code.
     for ini in /etc/keystone/*-uwsgi.ini /etc/nova/*-uwsgi.ini; do
         [ ! -e "$ini" ] || sed -i 's/^processes = .*/processes = 1/' "$ini"

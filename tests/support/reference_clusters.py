@@ -68,6 +68,8 @@ class Reference:
         del sizes["other-services"], sizes["openstack"]
         if "galera" not in topology["services"]:
             del sizes["galera"]
+            lab_topology = yaml.safe_load((paths.LAB / "topologies/ndb.yaml").read_text())
+            topology["services"]["ndb-mgmd"] = lab_topology["services"]["ndb-mgmd"]
         topology["config"] |= sizes
         return topology
 
