@@ -275,8 +275,7 @@ def test_only_old_receipts_expire(cluster: Lab) -> None:
 
 
 @pytest.mark.stage("ndb-data")
-@pytest.mark.parametrize("kind", NdbCommits)
-def test_a_lock_wait_timeout_after_the_commit_does_not_reach_the_client(cluster: Lab, kind: NdbCommits) -> None:
+def test_a_lock_wait_timeout_after_the_commit_does_not_reach_the_client(cluster: Lab) -> None:
     """oslo.db would repeat the committed transaction after error 1205. NDB gives up on a lock after 1.2 s."""
     receipt = "'a locked receipt'"
     query(cluster, "n1", f"INSERT INTO quorate.receipts VALUES ({receipt}, 0)")
@@ -285,10 +284,32 @@ def test_a_lock_wait_timeout_after_the_commit_does_not_reach_the_client(cluster:
     with ThreadPoolExecutor() as pool:
         pool.submit(query, cluster, "n2", lock)
         wait_until("the receipt is locked", lambda: bool(query(cluster, "n2", waiting)), 10)
-        resume = f"SET @quorate_receipt = {receipt}; {durable.RESUME[kind]}"
+        resume = f"SET @quorate_receipt = {receipt}; {durable.RESUME[NdbCommits.DURABLE]}"
         assert query(cluster, "n1", f"{resume}; SELECT COUNT(*) FROM quorate.receipts WHERE id = {receipt}") == "0\n"
     with pytest.raises(Failed, match="ERROR 1213"):
         query(cluster, "n1", resume)
+
+
+@pytest.mark.stage("ndb-data")
+def test_a_replicated_commit_is_resumed_only_with_its_own_receipt(cluster: Lab) -> None:
+    node, other, _ = cluster.nodes
+    commit, resume = durable.COMMIT[NdbCommits.REPLICATED], durable.RESUME[NdbCommits.REPLICATED]
+    own_row = "FROM quorate.last_receipts WHERE node_id = @@ndb_nodeid AND slot = @quorate_slot"
+    interrupted = f"SET @quorate_slot = 5000; {commit}; SELECT receipt INTO @quorate_receipt {own_row}"
+    lock = "BEGIN; SELECT 1 FROM quorate.last_receipts WHERE slot = 5000 FOR UPDATE; DO SLEEP(8)"
+    is_sleeping = "SELECT 1 FROM information_schema.processlist WHERE info LIKE 'DO SLEEP(%'"
+    with ThreadPoolExecutor() as pool:
+        resumed = pool.submit(query, cluster, node, f"{interrupted}; DO SLEEP(5); {resume}; SELECT 'committed'")
+        wait_until("the first session has committed", lambda: bool(query(cluster, node, is_sleeping)), 10)
+        # Another session must not overwrite the receipt, and a lock wait timeout must not reach the client.
+        assert query(cluster, node, f"SET @quorate_slot = 5000; {commit}; SELECT @quorate_slot") == "5001\n"
+        query(cluster, other, lock)
+        assert resumed.result() == "committed\n"
+    with pytest.raises(Failed, match="ERROR 1213"):
+        query(cluster, node, f"{commit}; SET @quorate_receipt = RANDOM_BYTES(16); {resume}")
+    for no_longer_known in (commit, f"{interrupted}; DO RELEASE_ALL_LOCKS()"):
+        with pytest.raises(Failed, match=f"ERROR {durable.UNKNOWN}"):
+            query(cluster, node, f"{no_longer_known}; {resume}")
 
 
 @pytest.mark.stage("ndb-data")
@@ -327,8 +348,7 @@ def test_the_services_commit_with_a_receipt(cluster: Lab, name: str) -> None:
     output = cluster.exec(
         cluster.nodes[0], ["python3", "-", name], stdin=commits.COUNT_PROCEDURE_CALLS, user=name, timeout=60
     )
-    # replicated_commit calls discard_receipt.
-    assert output.out.split() == ["0", "2", "2"]
+    assert output.out.split() == ["0", "1", "1"]
 
 
 @pytest.mark.timeout(1800)

@@ -123,7 +123,7 @@ class NdbPlugin(CreateEnginePlugin):
                 watch.has_written = False
         else:
             # A plain commit is not retried, because it may have been applied despite a temporary error. Only the commit
-            # procedures can find that out, from their row in quorate.receipts.
+            # procedures can find that out, from their receipt.
             commit(pooled)
 
 

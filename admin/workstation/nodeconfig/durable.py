@@ -14,11 +14,13 @@ error as fatal in INSERT, UPDATE and DELETE, so no handler catches it. Even from
 NDB 9.7 answered "4010 Node failure caused abort of transaction" for transactions that it had applied. Only the receipt
 tells the outcome, so the client then calls ``quorate.resume_commit()``, which looks for it.
 
-``replicated_commit`` and ``resume_replicated_commit`` use the receipt only to learn the outcome, and do not wait for
-the disk.
-
 A call that is never resumed leaves its receipt. The event ``expire_receipts`` deletes it after a week. It keeps the
 time in ``looks``, because the procedures of an existing cluster would fail if the table got another column.
+
+``replicated_commit`` and ``resume_replicated_commit`` use a receipt only to learn the outcome, and do not wait for the
+disk. Deleting that receipt would take a second transaction, so each commit instead overwrites the session's row in
+``quorate.last_receipts``. A session owns its row, or *slot*, through a named lock, which ends with the session. The
+slots are reused, so the table does not grow.
 """
 
 from __future__ import annotations
@@ -53,6 +55,9 @@ _EPOCH = (
     "(SELECT CAST(VARIABLE_VALUE AS UNSIGNED) FROM performance_schema.session_status "
     "WHERE VARIABLE_NAME = 'Ndb_last_commit_epoch_session')"
 )
+_SLOTS = 1024
+"""A session tries its connection id modulo this number first, and then the following slots."""
+_SLOT_LOCK = "CONCAT('quorate.slot.', own_slot)"
 
 
 def installation(accounts: Iterable[str] = ()) -> str:
@@ -70,6 +75,10 @@ def installation(accounts: Iterable[str] = ()) -> str:
         deadlock=_DEADLOCK,
         rolled_back=_ROLLED_BACK,
         unknown=UNKNOWN,
+        server="UUID_TO_BIN(@@server_uuid)",
+        slots=_SLOTS,
+        slot_lock=_SLOT_LOCK,
+        holds_slot=f"IS_USED_LOCK({_SLOT_LOCK}) <=> CONNECTION_ID()",
     )
     return procedures + "".join(grant(account) for account in accounts)
 

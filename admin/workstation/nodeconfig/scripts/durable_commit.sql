@@ -2,6 +2,10 @@ CREATE DATABASE IF NOT EXISTS quorate;
 CREATE TABLE IF NOT EXISTS quorate.receipts (
   id BINARY(16) NOT NULL, looks INT UNSIGNED NOT NULL, PRIMARY KEY (id) USING HASH
 ) ENGINE=NDB;
+CREATE TABLE IF NOT EXISTS quorate.last_receipts (
+  server BINARY(16) NOT NULL, node_id SMALLINT UNSIGNED NOT NULL, slot SMALLINT UNSIGNED NOT NULL,
+  receipt BINARY(16) NOT NULL, looks INT UNSIGNED NOT NULL, PRIMARY KEY (server, node_id, slot) USING HASH
+) ENGINE=NDB;
 DELIMITER //
 CREATE PROCEDURE IF NOT EXISTS quorate.wait_for_disk(
   receipt BINARY(16), previous_epoch BIGINT UNSIGNED, was_committed BOOLEAN
@@ -68,27 +72,14 @@ BEGIN
   END;
   CALL quorate.wait_for_disk(@quorate_receipt, previous_epoch, TRUE);
 END//
-CREATE PROCEDURE IF NOT EXISTS quorate.discard_receipt() MODIFIES SQL DATA SQL SECURITY DEFINER
-COMMENT 'Used by replicated_commit and resume_replicated_commit'
-BEGIN
-  DECLARE receipt BINARY(16) DEFAULT @quorate_receipt;
-  BEGIN
-    DECLARE EXIT HANDLER FOR SQLEXCEPTION ROLLBACK;
-    -- With autocommit, the DELETE could be applied and still end the call with error 1297.
-    START TRANSACTION;
-    DELETE FROM quorate.receipts WHERE id = receipt;
-    COMMIT;
-  END;
-  SET @quorate_receipt = NULL;
-END//
 CREATE PROCEDURE IF NOT EXISTS quorate.resume_replicated_commit() MODIFIES SQL DATA SQL SECURITY DEFINER
 COMMENT 'After error 1297 from replicated_commit: return if it has committed, or report that it has not'
 BEGIN
-  DECLARE receipt BINARY(16) DEFAULT @quorate_receipt;
   DECLARE began DOUBLE DEFAULT UNIX_TIMESTAMP(SYSDATE(6));
+  DECLARE own_slot SMALLINT UNSIGNED DEFAULT @quorate_slot;
   DECLARE receipt_exists BOOLEAN;
   ROLLBACK;
-  IF receipt IS NULL THEN
+  IF @quorate_receipt IS NULL OR NOT ({holds_slot}) THEN
     SIGNAL SQLSTATE '08007' SET MYSQL_ERRNO = {unknown}, MESSAGE_TEXT = 'This session has no commit to resume.';
   END IF;
   WHILE receipt_exists IS NULL AND UNIX_TIMESTAMP(SYSDATE(6)) - began < {durability_timeout} DO
@@ -96,7 +87,9 @@ BEGIN
       DECLARE EXIT HANDLER FOR SQLEXCEPTION ROLLBACK;
       DO SLEEP(0.05);
       -- Unlike a plain read, this waits for the lock of a transaction that NDB is still completing.
-      UPDATE quorate.receipts SET looks = looks + 1 WHERE id = receipt;
+      UPDATE quorate.last_receipts SET looks = looks + 1
+      WHERE server = {server} AND node_id = @@ndb_nodeid AND slot = own_slot
+        AND receipt = @quorate_receipt;
       SET receipt_exists = ROW_COUNT() = 1;
       COMMIT;
     END;
@@ -105,22 +98,24 @@ BEGIN
     SIGNAL SQLSTATE '08007' SET MYSQL_ERRNO = {unknown},
       MESSAGE_TEXT = 'The transaction was not confirmed. It may be committed or lost.';
   END IF;
+  SET @quorate_receipt = NULL;
   IF NOT receipt_exists THEN
-    SET @quorate_receipt = NULL;
     SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = {deadlock}, MESSAGE_TEXT = '{rolled_back}';
   END IF;
-  CALL quorate.discard_receipt();
 END//
 CREATE PROCEDURE IF NOT EXISTS quorate.replicated_commit() MODIFIES SQL DATA SQL SECURITY DEFINER
 COMMENT 'COMMIT with a receipt, and return when all replicas have the transaction in memory'
 BEGIN
+  DECLARE own_slot SMALLINT UNSIGNED DEFAULT COALESCE(@quorate_slot, CONNECTION_ID() MOD {slots});
+  DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN ROLLBACK; RESIGNAL; END;
   SET @quorate_receipt = RANDOM_BYTES(16);
-  BEGIN
-    DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN ROLLBACK; RESIGNAL; END;
-    INSERT INTO quorate.receipts VALUES (@quorate_receipt, 0);
-    COMMIT;
-  END;
-  CALL quorate.discard_receipt();
+  WHILE NOT ({holds_slot}) DO
+    IF NOT GET_LOCK({slot_lock}, 0) THEN SET own_slot = own_slot + 1; END IF;
+  END WHILE;
+  SET @quorate_slot = own_slot;
+  REPLACE INTO quorate.last_receipts VALUES ({server}, @@ndb_nodeid, own_slot, @quorate_receipt, 0);
+  COMMIT;
+  SET @quorate_receipt = NULL;
 END//
 CREATE EVENT IF NOT EXISTS quorate.expire_receipts ON SCHEDULE EVERY 1 HOUR
 COMMENT 'Deletes the receipts of interrupted commits after a week' DO
