@@ -204,17 +204,26 @@ def _baseline(situation: Situation, observer: str, target: Target) -> list[float
         # Compare a floating address with the slowest instance, because the proxy behind the address uses all instances,
         # and any of them can explain its delay.
         return [max(elsewhere)]
-    has_late_member = any(
-        other.node == target.node and other.service in situation.clusters and lateness.alone >= WITHDRAW_AFTER
-        for other, lateness in row.items()
-        if other.request is not Request.LED_QUEUE
-    )
-    if _is_api(situation, target.service) and not has_late_member:
+    if _is_api(situation, target.service) and not _has_lagging_member(situation, row, target.node):
         # Raise the baseline while the database or the broker is late, because all workers of an API can then be blocked
-        # on any node, by chance. A late API beside the member that causes the delay is probably no coincidence.
+        # on any node, by chance.
         shared = [lateness.seconds for other, lateness in row.items() if other.request is Request.OWN_CHECK]
         return [max(seconds, *shared, 0.0) for seconds in elsewhere]
     return elsewhere
+
+
+def _has_lagging_member(situation: Situation, row: Mapping[Target, Lateness], node: str) -> bool:
+    """Return whether *row* shows a member on *node* as an outlier, although all members there answer plain requests.
+
+    That is how a slow node looks, because its servers have a high CPU priority. A late API there is then probably no
+    coincidence. If it is one, the node is only withdrawn.
+    """
+    late_requests = {
+        target.request
+        for target, lateness in row.items()
+        if target.node == node and target.service in situation.clusters and lateness.alone >= WITHDRAW_AFTER
+    }
+    return bool(late_requests - {Request.LED_QUEUE}) and Request.PLAIN not in late_requests
 
 
 def _seen_of_peers(situation: Situation, target: Target) -> Iterator[Suspicion]:

@@ -204,6 +204,13 @@ def test_slow_node_is_withdrawn_although_its_servers_still_answer_plain_requests
     assert site.first(EscalationStep.WITHDRAW, "n3", WHOLE_NODE) <= 2
 
 
+def test_hung_broker_does_not_make_its_node_useless_through_a_late_api(site: Site) -> None:
+    site.faults = [unanswered(site, "n3", "rabbitmq", "keystone"), holds_up(site, "n3", "rabbitmq")]
+    site.run(4)
+    assert {service for _, _, service in site.steps()} == {"rabbitmq"}
+    assert not site.sentinels["n1"].judgement.useless[0]
+
+
 def test_desynced_member_beside_a_late_api_gets_no_node_evicted(site: Site) -> None:
     site.faults = [unanswered(site, "n3", "galera", request=Request.CAUSAL_READ), unanswered(site, "n3", "keystone")]
     site.faults.append(holds_up(site, "n3", "rabbitmq"))
