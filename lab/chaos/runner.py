@@ -405,7 +405,9 @@ def wait_for_recovery(
             message = f"the cluster did not recover within {now - started:.0f} s: {'; '.join(problems)}"
             log.mark(history.GAVE_UP, message=message)
             raise Failed(message)
-        time.sleep(pause_after_query(time.monotonic() - now))
+        # Keep the pauses short near the deadline, so that Pacemaker's actions can still extend it.
+        time_left = deadline - BETWEEN_ACTIONS - time.monotonic()
+        time.sleep(min(pause_after_query(time.monotonic() - now), max(time_left, BETWEEN_ACTIONS / 4)))
     log.mark(history.RECOVERED)
 
 
