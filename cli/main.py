@@ -54,7 +54,7 @@ COMMANDS = {
     ),
     "rotate": LazyCommand(
         "deploy:rotate",
-        "Replace Fernet keys, the services' passwords or the nodes' certificates, while the cluster serves.",
+        "Replace Fernet keys, passwords, the nodes' certificates or the metadata secret, while the cluster serves.",
     ),
     "standby": LazyCommand("deploy:standby", "Take NODE out of service, after its requests have ended."),
     "status": LazyCommand(
