@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 KNOWN_FAILURES: Mapping[str, str] = {
-    "pause": "On two slow cores, Horizon's logins miss their deadline while the fenced node starts its services.",
     "servers-hung-node": "On two slow cores, most requests are late while the fenced node starts its services.",
 }
 """The description of what the clients see in each known failure, by the scenario's name."""
