@@ -25,7 +25,6 @@ PING_PROGRAM = f"{__file__.rpartition('/')[0]}/rpc_ping.py"
 # The share of the action's remaining time for the ping. The database is checked afterwards.
 PING_SHARE = 0.7
 _TRUE = ("true", "yes", "on", "1")
-_TCP_ESTABLISHED = b"01"
 
 
 class Broker(NamedTuple):
@@ -119,12 +118,5 @@ def ping(
 def is_connected(host: Host, transport: Transport, pids: Iterable[int]) -> bool:
     """Return whether one of the processes *pids* has a TCP connection to the port of a broker."""
     sockets = {name for pid in pids for name in ownership.open_files(host, pid)}
-    ports = tuple(b":%04X" % broker.port for broker in transport.brokers)
-    for table in ("/proc/net/tcp", "/proc/net/tcp6"):
-        # The format is in proc_net_tcp in the kernel's documentation. Use head(), because the table of a busy host may
-        # exceed the size limit of read().
-        lines = host.files.head(table, 1 << 26).splitlines()[1:] if host.files.exists(table) else []
-        for row in map(bytes.split, lines):
-            if row[2].endswith(ports) and row[3] == _TCP_ESTABLISHED and f"socket:[{int(row[9])}]" in sockets:
-                return True
-    return False
+    ports = {broker.port for broker in transport.brokers}
+    return any(each.remote[1] in ports and f"socket:[{each.inode}]" in sockets for each in host.tcp_connections())

@@ -18,10 +18,12 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from quorate.lib.rc import OcfError
-from quorate.lib.system.port_block import ESTABLISHED, read_tables
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from quorate.agents.rabbitmq.server.broker import Broker
+    from quorate.lib.system.listeners import Connection
 
 # With fewer clients than this, all clients have moved before a restarted broker begins to copy the queues.
 MIN_CONNECTIONS = 400
@@ -32,13 +34,16 @@ SECONDS_PER_CONNECTION = 0.05
 RECHECK_INTERVAL = 5
 
 
+def count_clients(broker: Broker, connections: Iterable[Connection]) -> int:
+    """Count those of the *connections* that are the broker's clients."""
+    ports = (broker.params.number("port"), broker.params.number("tls_port"))
+    return sum(each.local[1] in ports for each in connections)
+
+
 def record_connections(broker: Broker) -> None:
     """Save the number of the running broker's client connections. Errors are only logged."""
-    ports = tuple(f":{broker.params.number(name):04X}" for name in ("port", "tls_port"))
     try:
-        rows = (line.split() for line in read_tables(broker.host))
-        count = sum(len(row) > 3 and row[1].endswith(ports) and row[3] == ESTABLISHED for row in rows)
-        broker.state.connections.write(str(count))
+        broker.state.connections.write(str(count_clients(broker, broker.host.tcp_connections())))
     except OSError as error:
         broker.log.info(f"monitor: cannot record the number of connections: {error}")
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import _socket
 import errno
-import sys
 
 ANY_IPV4 = "0.0.0.0"
 ANY_IPV6 = "::"
@@ -105,10 +104,3 @@ def lookup(host: str) -> list[str]:
     # Pass the name as bytes, so that getaddrinfo does not import the IDNA codec.
     results = _socket.getaddrinfo(host.encode(), None, 0, _socket.SOCK_STREAM)
     return sorted(dict.fromkeys(str(result[4][0]) for result in results), key=is_ipv6)
-
-
-def from_proc(field: str) -> tuple[str, int]:
-    """Parse an address and port in the notation of ``/proc/net/tcp`` or ``tcp6``, such as ``0100007F:0050``."""
-    digits, _, port = field.partition(":")
-    words = (int(digits[at : at + 8], 16).to_bytes(4, sys.byteorder) for at in range(0, len(digits), 8))
-    return format_address(b"".join(words)), int(port, 16)

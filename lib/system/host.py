@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from subprocess import Popen
     from typing import Protocol, TypedDict
 
-    from quorate.lib.system.listeners import ListeningSocket
+    from quorate.lib.system.listeners import Connection, ListeningSocket
 
     class Socket(Protocol):
         def settimeout(self, value: float | None, /) -> None: ...
@@ -160,6 +160,9 @@ if TYPE_CHECKING:
 
         def listeners(self, port: int) -> list[ListeningSocket]:
             """Return the TCP sockets that listen on *port*."""
+
+        def tcp_connections(self) -> list[Connection]:
+            """Return the established TCP connections."""
 
         def nftables_snapshot(self, table: str) -> bytes:
             """Return a value that changes with the rules of the inet *table*, and is empty if it has none."""
@@ -355,6 +358,11 @@ class RealHost:
         from quorate.lib.system.listeners import query
 
         return query(port)
+
+    def tcp_connections(self) -> list[Connection]:
+        from quorate.lib.system.listeners import connections
+
+        return connections()
 
     def nftables_snapshot(self, table: str) -> bytes:
         from quorate.lib.system.nftables import snapshot

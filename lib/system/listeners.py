@@ -1,6 +1,7 @@
-"""Listening TCP sockets and their owners, from sock_diag(7).
+"""Listening TCP sockets with their owners, and established connections, from sock_diag(7).
 
-Reading ``/proc/net/tcp`` instead would walk the whole connection table, which is too slow for every monitor.
+Reading ``/proc/net/tcp`` instead would walk the whole connection table for each page of text. That is too slow for
+every monitor, and costs a broker's node with a thousand clients a tenth of a second.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from quorate.lib.system.addresses import ANY_IPV4, ANY_IPV6, format_address
 NETLINK_SOCK_DIAG = 4
 SOCK_DIAG_BY_FAMILY = 20
 DUMP_REQUEST = 0x301
+TCP_ESTABLISHED = 1
 TCP_LISTEN = 10
 INET_DIAG_SKV6ONLY = 11
 HEADER_SIZE = 16
@@ -31,12 +33,23 @@ class ListeningSocket:
         self.inode = inode
 
 
+class Connection:
+    """An established connection: its *local* and *remote* end, each a numeric address and a port, and its inode."""
+
+    __slots__ = ("inode", "local", "remote")
+
+    def __init__(self, local: tuple[str, int], remote: tuple[str, int], inode: int = 0) -> None:
+        self.local = local
+        self.remote = remote
+        self.inode = inode
+
+
 def query(port: int) -> list[ListeningSocket]:
     """Return the listeners on *port*, or none if the kernel cannot tell. A dual-stack socket is listed per family."""
     listeners = []
     for family in (_socket.AF_INET, _socket.AF_INET6):
         try:
-            replies = _dump(family, port)
+            replies = _dump(family, TCP_LISTEN, port)
         except OSError:
             continue
         for reply in replies:
@@ -49,11 +62,26 @@ def query(port: int) -> list[ListeningSocket]:
     return listeners
 
 
-def _dump(family: int, port: int) -> list[bytes]:
-    """Return one ``struct inet_diag_msg``, followed by its attributes, for each listener."""
+def connections() -> list[Connection]:
+    """Return the established connections of this network namespace, or none if the kernel cannot tell."""
+    found = []
+    for family, size in ((_socket.AF_INET, 4), (_socket.AF_INET6, 16)):
+        try:
+            replies = _dump(family, TCP_ESTABLISHED)
+        except OSError:
+            continue
+        for reply in replies:
+            local = (format_address(reply[8 : 8 + size]), int.from_bytes(reply[4:6], "big"))
+            remote = (format_address(reply[24 : 24 + size]), int.from_bytes(reply[6:8], "big"))
+            found.append(Connection(local, remote, _number(reply[68:72])))
+    return found
+
+
+def _dump(family: int, state: int, port: int = 0) -> list[bytes]:
+    """Return one ``struct inet_diag_msg`` with its attributes for each socket in *state* on *port*, or on any port."""
     fields = ((HEADER_SIZE + REQUEST_SIZE, 4), (SOCK_DIAG_BY_FAMILY, 2), (DUMP_REQUEST, 2), (0, 8))
     header = b"".join(value.to_bytes(size, sys.byteorder) for value, size in fields)
-    states = (1 << TCP_LISTEN).to_bytes(4, sys.byteorder)
+    states = (1 << state).to_bytes(4, sys.byteorder)
     request = bytes((family, _socket.IPPROTO_TCP, 0, 0)) + states + port.to_bytes(2, "big")
     replies: list[bytes] = []
     sock = _socket.socket(_socket.AF_NETLINK, _socket.SOCK_DGRAM, NETLINK_SOCK_DIAG)

@@ -13,14 +13,13 @@ from __future__ import annotations
 
 import time
 
-from quorate.lib.system.addresses import ANY_IPV4, ANY_IPV6, covers, from_proc, is_ipv6, numeric
+from quorate.lib.system.addresses import ANY_IPV4, ANY_IPV6, covers, is_ipv6, numeric
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import TIMED_OUT
 from quorate.lib.system.ownership import open_files
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Collection
     from typing import Protocol
 
     from quorate.lib.system.host import Host, Result
@@ -38,8 +37,6 @@ BUSY = (4, TIMED_OUT)
 # Seconds allowed for removing rules even after the action's deadline.
 MIN_REMOVAL_TIMEOUT = 6.0
 DRAIN_POLL_INTERVAL = 0.05
-TABLES = ("/proc/net/tcp", "/proc/net/tcp6")
-ESTABLISHED = "01"
 
 
 class PortBlock:
@@ -123,7 +120,8 @@ class PortBlock:
 
     def open_connections(self) -> int:
         """Return the number of established connections to the blocked addresses."""
-        return established(read_tables(self._host), self._port, self._addresses)
+        local = [each.local[0] for each in self._host.tcp_connections() if each.local[1] == self._port]
+        return sum(any(covers(address, each) for address in self._addresses) for each in local)
 
     def _run(self, program: str, arguments: list[str], deadline: Deadline) -> Result:
         # -w: another program may hold the lock on the tables.
@@ -146,25 +144,3 @@ def rules_with_comment(listing: str, comment: str) -> list[list[str]]:
         if words[:1] == ["-A"] and comment in words and "REJECT" in words:
             rules.append(words[1:])
     return rules
-
-
-def read_tables(host: Host) -> list[str]:
-    """Return the lines of ``/proc/net/tcp`` and ``tcp6``, without their headers."""
-    lines = []
-    for table in TABLES:
-        try:
-            lines += host.files.read(table).decode("ascii", "replace").splitlines()[1:]
-        except OSError:
-            # IPv6 is disabled.
-            continue
-    return lines
-
-
-def established(lines: list[str], port: int, addresses: Collection[str]) -> int:
-    """Count the connections to *port* on *addresses* in *lines* of ``/proc/net/tcp`` or ``tcp6``."""
-    count = 0
-    for fields in map(str.split, lines):
-        if len(fields) > 3 and fields[1].endswith(f":{port:04X}") and fields[3] == ESTABLISHED:
-            local, _ = from_proc(fields[1])
-            count += any(covers(address, local) for address in addresses)
-    return count

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from quorate.lib.rc import ERR_GENERIC, OcfError
 from quorate.lib.system.host import Result
-from quorate.lib.system.listeners import ListeningSocket
+from quorate.lib.system.listeners import Connection, ListeningSocket
 from tests.support.declared_state import require_declared
 
 Address = str | tuple[str, int]
@@ -355,6 +355,7 @@ class FakeHost:
         self.file_ids: dict[str, str] = {}
         self.nftables: dict[str, bytes] = {}
         self.listening: dict[int, list[ListeningSocket]] = {}
+        self.established: list[Connection] = []
         self._next_pid = 100
 
     @property
@@ -435,6 +436,9 @@ class FakeHost:
 
     def listeners(self, port: int) -> list[ListeningSocket]:
         return self.listening.get(port, [])
+
+    def tcp_connections(self) -> list[Connection]:
+        return self.established
 
     def nftables_snapshot(self, table: str) -> bytes:
         return self.nftables.get(table, b"")

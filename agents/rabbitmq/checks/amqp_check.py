@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING
 from pika import spec
 
 from quorate.agents.rabbitmq.checks.route_record import RouteRecord
-from quorate.agents.rabbitmq.checks.status_cache import read_links
+from quorate.agents.rabbitmq.checks.status_cache import links_among
+from quorate.agents.rabbitmq.client_wait import count_clients
 from quorate.agents.rabbitmq.server.broker import Broker
 from quorate.agents.rabbitmq.server.cluster_status import MIRRORING_REMOVED_IN, PROBE_PREFIX
 from quorate.lib.ocf.readiness import ACTION, LocalFault, NoCredentials, Unverified, require_working_disk
@@ -28,7 +29,7 @@ if TYPE_CHECKING:
 
 # Seconds for closing a connection.
 CLOSE_TIMEOUT = 0.5
-# Seconds between two counts of the connections to the peers. Each count reads all of /proc/net/tcp.
+# Seconds between two counts of the connections.
 COUNT_INTERVAL = 15.0
 # Seconds after which a queue that confirms nothing is replaced, once a peer has left.
 FAILOVER_TIME = 0.75
@@ -105,10 +106,12 @@ class BrokerReadiness:
         broker = self._broker
         now = self._broker.host.clock.monotonic()
         if now >= self._count_at:
-            links = read_links(broker.host, broker.params.number("distribution_port"), broker.other_peers().values())
+            connections = broker.host.tcp_connections()
+            links = links_among(connections, broker.params.number("distribution_port"), broker.other_peers().values())
             self._links = set(links)
-            connected = {link.split()[1].partition(":")[0] for link in links}
+            connected = {link.split()[1].rpartition(":")[0] for link in links}
             self._gauges.update(rabbitmq_members=len(broker.peers()), rabbitmq_connected_members=1 + len(connected))
+            self._gauges["rabbitmq_connections"] = count_clients(broker, connections)
             self._count_at = now + COUNT_INTERVAL
 
     def _send_message(self, deadline: Deadline) -> None:

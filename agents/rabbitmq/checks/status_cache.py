@@ -11,12 +11,12 @@ from collections.abc import Collection
 from typing import TYPE_CHECKING
 
 from quorate.agents.rabbitmq.state import Marker
-from quorate.lib.system.addresses import from_proc
-from quorate.lib.system.port_block import ESTABLISHED, read_tables
+from quorate.lib.system.addresses import with_port
 
 if TYPE_CHECKING:
     from quorate.agents.rabbitmq.server.cluster_status import Status
     from quorate.lib.system.host import Clock, Host
+    from quorate.lib.system.listeners import Connection
 
 
 # Seconds between checks of virtual hosts and policies: just under six intervals of the depth-20 monitor.
@@ -99,16 +99,13 @@ class StatusCache:
 
 def read_links(host: Host, port: int, addresses: Collection[str]) -> list[str]:
     """Return the established connections with the IP *addresses* that have the distribution *port* at either end."""
-    return parse_links(read_tables(host), port, addresses)
+    return links_among(host.tcp_connections(), port, addresses)
 
 
-def parse_links(lines: list[str], port: int, addresses: Collection[str]) -> list[str]:
-    """Extract the links from *lines* of ``/proc/net/tcp`` and ``tcp6``, as sorted "LOCAL REMOTE" pairs in hex."""
-    suffix = f":{port:04X}"
-    links = []
-    for fields in (line.split() for line in lines if suffix in line):
-        if len(fields) > 3 and fields[3] == ESTABLISHED:
-            address, remote_port = from_proc(fields[2])
-            if address in addresses and (remote_port == port or fields[1].endswith(suffix)):
-                links.append(f"{fields[1]} {fields[2]}")
-    return sorted(links)
+def links_among(connections: Collection[Connection], port: int, addresses: Collection[str]) -> list[str]:
+    """Return the links among *connections*, as sorted pairs of ``LOCAL:PORT REMOTE:PORT``."""
+    return sorted(
+        f"{with_port(*each.local)} {with_port(*each.remote)}"
+        for each in connections
+        if each.remote[0] in addresses and port in (each.local[1], each.remote[1])
+    )

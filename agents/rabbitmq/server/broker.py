@@ -221,11 +221,13 @@ class Broker:
     def status_at(self, address: str) -> ObservedStatus:
         """Check the ports of the broker at *address*. A booting broker is indistinguishable from a paused one."""
         connected = tcp_check(self.host, (address, self.params.number("port")), CONNECT_TIMEOUT)
-        if connected is not False:
-            return RUN if connected else DOWN
-        # A broker paused by pause_minority refuses AMQP connections, but its Erlang VM still listens for peers.
-        vm_alive = accepts(self.host, (address, self.params.number("distribution_port")), CONNECT_TIMEOUT)
-        return PAUSED if vm_alive else DOWN
+        if connected:
+            return RUN
+        if not accepts(self.host, (address, self.params.number("distribution_port")), CONNECT_TIMEOUT):
+            return DOWN
+        # The Erlang VM listens for peers. A broker that pause_minority has paused refuses AMQP connections. One that
+        # does not answer is running, and has a full backlog, as when the clients of a failed broker arrive.
+        return PAUSED if connected is False else RUN
 
     def serving_peers(self) -> list[str]:
         """Return the other nodes that publish ``run`` and accept AMQP connections. Raises OcfError."""

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from typing import NoReturn
+
 import pytest
 
 from quorate.agents.rabbitmq.client_wait import RECHECK_INTERVAL
 from quorate.lib.rc import SUCCESS
 from quorate.lib.system.host import Result
+from quorate.lib.system.listeners import Connection
 from tests.support.fake_host import AMQP_START, FakeCluster
+from tests.support.rabbit_connections import CLIENT
 from tests.support.rabbit_node import RabbitNode, publish_states, started
 
 
@@ -20,9 +24,7 @@ def stopped_with(connections: int, *, crashes: bool = True) -> RabbitNode:
     publish_states(cluster, n2="run", n3="run")
     for address in ("10.0.0.2", "10.0.0.3"):
         node.host.serve((address, 5672), AMQP_START)
-    incoming = "0: 0100000A:1628 0900000A:9000 01\n"
-    outgoing = "0: 0100000A:9000 0200000A:1628 01\n"
-    node.host.files.put("/proc/net/tcp", "header\n" + (incoming + outgoing) * connections)
+    node.host.established = [CLIENT, Connection(CLIENT.remote, CLIENT.local)] * connections
     node.act("monitor", depth=10)
     if crashes:
         node.host.kill(int(node.host.files.read("/run/quorate/rabbitmq.pid").split()[0]), 9)
@@ -67,6 +69,17 @@ def test_wait_ends_when_a_second_broker_fails() -> None:
     assert node.act("start")[0] != SUCCESS
     del node.host.sockets["10.0.0.3", 5672]
     assert deferred_starts(node) == 0
+
+
+def test_wait_continues_while_the_clients_fill_the_backlog_of_the_other_brokers() -> None:
+    def drop_the_syn() -> NoReturn:
+        raise TimeoutError
+
+    node = stopped_with(650)
+    for address in ("10.0.0.2", "10.0.0.3"):
+        node.host.sockets[address, 5672] = drop_the_syn
+        node.host.serve((address, 25672))
+    assert node.act("start")[1].startswith("Waiting for 650 client connections")
 
 
 def test_immediate_retries_with_a_wrong_clock_do_not_reach_the_migration_threshold() -> None:

@@ -17,17 +17,18 @@ from quorate.admin.node.status.observation import Check
 from quorate.agents.capacity import Kind, Reading, measure
 from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.agents.rabbitmq.checks import tls_check
-from quorate.agents.rabbitmq.checks.status_cache import parse_links
+from quorate.agents.rabbitmq.checks.status_cache import links_among
 from quorate.agents.rabbitmq.state import DATA, RUN
 from quorate.lib.probes.amqp import Blocked, Closed, Login
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import DEGRADED, ERR_ARGS, ERR_GENERIC, ERR_PERM, SUCCESS
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import Result
+from quorate.lib.system.listeners import Connection
 from tests.support.calling import context
 from tests.support.fake_host import FakeClock, FakeCluster, FakeHost
 from tests.support.fake_tls import TlsSocket, issue, server
-from tests.support.rabbit_connections import BROKERS, FROM_N3, LOGIN, TO_N2, at, connections
+from tests.support.rabbit_connections import BROKERS, CLIENT, FROM_N3, LOGIN, TO_N2
 from tests.support.rabbit_node import PEERS, RabbitNode, publish_states, started
 
 
@@ -243,8 +244,8 @@ class MonitorRunner:
         self.node.host.files.put(LOGIN, "username = probe\npassword = x\n", 0o600)
         self.amqp = amqp
 
-    def connect(self, *ends: tuple[str, str]) -> None:
-        self.node.host.files.put("/proc/net/tcp", connections(*ends))
+    def connect(self, *connections: Connection) -> None:
+        self.node.host.established = list(connections)
 
     def __call__(self, depth: int = 10, rc: int = SUCCESS, *, recurring: bool = True) -> list[str]:
         self.node.host.ran.clear()
@@ -286,12 +287,12 @@ def test_status_is_cached_while_the_links_are_unchanged(monitor: MonitorRunner, 
     monitor.connect(TO_N2, FROM_N3)
     assert monitor() == STATUS
     # Client connections are ignored.
-    monitor.connect(FROM_N3, (at("10.0.0.1", 5672), at("10.0.0.2", 9)), TO_N2)
+    monitor.connect(FROM_N3, CLIENT, TO_N2)
     assert monitor() == []
     assert len(amqp.calls) == 1
     assert monitor(recurring=False) == STATUS, "a manual monitor bypasses the cache"
     # A link was re-established.
-    monitor.connect((at("10.0.0.1", 41002), TO_N2[1]), FROM_N3)
+    monitor.connect(Connection(("10.0.0.1", 41002), TO_N2.remote), FROM_N3)
     monitor.node.status = {"partitions": {"rabbit@n3": ["rabbit@n2"]}}
     assert monitor(rc=DEGRADED) == monitor(rc=DEGRADED) == STATUS
     monitor.node.status = {}
@@ -412,15 +413,10 @@ def test_unwritable_or_corrupt_cache_is_ignored(
     assert monitor() == STATUS
 
 
-def test_parse_links() -> None:
-    def links(*ends: tuple[str, str], state: str = "01") -> list[str]:
-        return parse_links(
-            connections(*ends, state=state).splitlines()[1:], 25672, ["10.0.0.2", "10.0.0.3", "n4.example"]
-        )
-
-    lines = sorted(f"{local} {remote}" for local, remote in (TO_N2, FROM_N3))
-    assert links(TO_N2, FROM_N3) == links(FROM_N3, TO_N2) == lines
-    assert links(TO_N2, state="06") == links(("00000000:6448", "00000000:0000")) == []
+def test_links_are_the_connections_with_the_peers_distribution_ports() -> None:
+    tool = Connection(("10.0.0.1", 25672), ("10.0.0.1", 41005))
+    links = links_among([TO_N2, CLIENT, tool, FROM_N3], 25672, ["10.0.0.2", "10.0.0.3", "n4.example"])
+    assert links == ["10.0.0.1:25672 10.0.0.3:41001", "10.0.0.1:41000 10.0.0.2:25672"]
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS, OcfError
 from quorate.lib.system.disk import DiskProblem
 from quorate.lib.system.host import Result
 from tests.support.fake_amqp import REPLIES
-from tests.support.rabbit_connections import FROM_N3, LOGIN, TO_N2, connections
+from tests.support.rabbit_connections import CLIENT, FROM_N3, LOGIN, TO_N2
 from tests.support.rabbit_site import Site
 
 
@@ -26,10 +26,15 @@ def site() -> Site:
 
 
 def test_checks_share_one_connection_and_count_the_members(site: Site) -> None:
-    site.node.host.files.put("/proc/net/tcp", connections(TO_N2))
+    site.node.host.established = [TO_N2, CLIENT]
     agent = site.agent()
     assert [assess(agent).state for _ in range(3)] == [READY] * 3
-    assert agent.gauges == {"rabbitmq_alarm": 0, "rabbitmq_members": 3, "rabbitmq_connected_members": 2}
+    assert agent.gauges == {
+        "rabbitmq_alarm": 0,
+        "rabbitmq_members": 3,
+        "rabbitmq_connected_members": 2,
+        "rabbitmq_connections": 1,
+    }
     agent.end_readiness_checks()
     assert [each.closed for each in site.broker.connections] == [True]
     assert len(site.broker.all(spec.Basic.Publish)) == 3
@@ -104,7 +109,7 @@ def test_status_without_an_account_is_unverified_unless_it_finds_a_problem(site:
 
 def test_unmanaged_broker_gets_no_message_and_its_alarm_is_still_reported(site: Site) -> None:
     """Regression: the skipped message counted as delivered, so the monitor trusted its cached status."""
-    site.node.host.files.put("/proc/net/tcp", connections(TO_N2, FROM_N3))
+    site.node.host.established = [TO_N2, FROM_N3]
     assert site.monitor() == (SUCCESS, "")
     site.broker.received.clear()
     site.node.host.attributes.unmanaged = "rabbitmq is not managed"
@@ -148,12 +153,12 @@ def test_slow_declaration_is_not_repeated(site: Site) -> None:
 def test_stuck_queue_is_replaced_within_one_check(site: Site, event: str) -> None:
     host = site.node.host
     agent = site.agent()
-    host.files.put("/proc/net/tcp", connections(TO_N2, FROM_N3))
+    host.established = [TO_N2, FROM_N3]
     site.broker.instead[spec.Basic.Publish] = []
     assert assess(agent).state == NOT_READY
     site.broker.instead.clear()
     if event == "peer leaves":
-        host.files.put("/proc/net/tcp", connections(TO_N2))
+        host.established = [TO_N2]
     elif event == "time passes":
         host.clock.sleep(STUCK_TIME)
     else:

@@ -184,6 +184,18 @@ def test_listeners_are_read_from_the_kernel() -> None:
         assert found == [("127.0.0.2", os.geteuid(), os.fstat(server.fileno()).st_ino)]
 
 
+def test_established_connections_are_read_from_the_kernel() -> None:
+    with socket.create_server(("127.0.0.2", 0)) as server, socket.create_connection(server.getsockname()) as client:
+        near, far = client.getsockname(), client.getpeername()
+        found = {
+            (each.local, each.remote): each.inode
+            for each in RealHost().tcp_connections()
+            if far in (each.local, each.remote)
+        }
+        assert found.keys() == {(near, far), (far, near)}
+        assert found[near, far] == os.fstat(client.fileno()).st_ino
+
+
 def test_only_posix_write_locks_count(tmp_path: Path) -> None:
     with (tmp_path / "ibdata1").open("w+") as file:
         fcntl.flock(file, fcntl.LOCK_EX)

@@ -12,8 +12,7 @@ from quorate.agents.openstack.dashboard import Dashboard
 from quorate.agents.openstack.keystone import KeystoneApi
 from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
 from quorate.lib.system.host import Result
-from quorate.lib.system.listeners import ListeningSocket
-from quorate.lib.system.port_block import established
+from quorate.lib.system.listeners import Connection, ListeningSocket
 from tests.support.calling import run_action
 from tests.support.fake_host import HORIZON_SITE, HTTP_OK, FakeHost, FakeProcess
 
@@ -107,23 +106,12 @@ def test_it_can_be_turned_off(host: FakeHost, iptables: FakeIptables) -> None:
     assert iptables.events == ["spawn"]
 
 
-# Lines of /proc/net/tcp: local address, remote address, state (01 ESTABLISHED, 0A LISTEN, 06 TIME_WAIT).
-HEAD = "  sl  local_address rem_address   st tx_queue rx_queue"
-LISTENS = "   0: 00000000:1388 00000000:0000 0A 00000000:00000000"
-CLIENT = "   1: 0B4D1EAC:1388 0C4D1EAC:A2F0 01 00000000:00000000"
-TIME_WAIT = "   2: 0B4D1EAC:1388 0C4D1EAC:A2F2 06 00000000:00000000"
-OUTGOING = "   3: 0B4D1EAC:A2F4 0C4D1EAC:1388 01 00000000:00000000"
+CLIENT = Connection(("172.30.77.11", 5000), ("172.30.77.12", 41712))
+OUTGOING = Connection(("172.30.77.11", 41716), ("172.30.77.12", 5000))
 
 
-def test_established_connections_are_counted() -> None:
-    assert established([LISTENS, CLIENT, TIME_WAIT, OUTGOING, ""], 5000, ["0.0.0.0"]) == 1
-    assert established([CLIENT], 5000, ["172.30.77.11"]) == 1
-    assert established([CLIENT], 5000, ["172.30.77.100", "::"]) == 0
-    assert established([LISTENS, CLIENT], 5001, ["0.0.0.0"]) == 0
-
-
-def connected(host: FakeHost, *lines: str) -> None:
-    host.files.put("/proc/net/tcp", "\n".join([HEAD, LISTENS, *lines]))
+def connected(host: FakeHost, *connections: Connection) -> None:
+    host.established = list(connections)
 
 
 def test_stop_blocks_new_connections_and_drains_open_ones(host: FakeHost, iptables: FakeIptables) -> None:
@@ -139,7 +127,7 @@ def test_stop_blocks_new_connections_and_drains_open_ones(host: FakeHost, iptabl
     process.signalled = watched  # type: ignore[method-assign]
     connected(host, CLIENT)
     begun = host.clock.now
-    host.clock.at(1.2, lambda: connected(host, TIME_WAIT))
+    host.clock.at(1.2, lambda: connected(host, OUTGOING))
     assert run_action(KeystoneApi, host, "stop") == (SUCCESS, "")
     assert iptables.events[:2] == ["block", "signal 15"]
     assert iptables.events[-1] == "unblock"
@@ -163,7 +151,7 @@ def test_service_that_is_too_busy_for_its_health_check_is_drained(host: FakeHost
     host.serve(("127.0.0.1", 5000))
     host.files.put("/proc/pressure/cpu", "some avg10=99.00 avg60=0.00")
     begun = host.clock.now
-    host.clock.at(5, lambda: connected(host, TIME_WAIT))
+    host.clock.at(5, lambda: connected(host, OUTGOING))
     assert run_action(KeystoneApi, host, "stop") == (SUCCESS, "")
     assert iptables.events[0] == "block"
     assert 5 <= host.clock.now - begun < 6
