@@ -102,6 +102,10 @@ class Engine:
         """Return :attr:`Peer.test_queue` for the local member."""
         return ""
 
+    def clients(self) -> int:
+        """Return the number of the local member's client connections, if moving them is costly. This does no I/O."""
+        return 0
+
     def confirm(self, deadline: Deadline) -> Confirmation:
         """Ask the local server for its state, without changing anything. Raises HealthCheckError or OcfError."""
         raise NotImplementedError

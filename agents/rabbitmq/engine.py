@@ -85,6 +85,9 @@ class BrokerEngine(Engine):
     def test_queue(self) -> str:
         return recorded_queue(self._broker.state.route)
 
+    def clients(self) -> int:
+        return int(self._gauges.get("rabbitmq_connections", 0))
+
     def confirm(self, deadline: Deadline) -> Confirmation:
         broker = self._broker
         try:

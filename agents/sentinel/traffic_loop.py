@@ -167,7 +167,8 @@ class TrafficLoop:
         self._addresses.observe(floating, instances.proxy_socket())
         further = instances.own_delays(now) | self._links.delays(floating, situation.reports.keys() - {situation.node})
         present = {node: address for node, address in exchange.addresses.items() if node not in self._absent}
-        self._own = replace(self._own, lateness=self._sampler.sample(now, instances.engines(), present, further))
+        lateness = self._sampler.sample(now, instances.engines(), present, further, rule.tolerances(situation))
+        self._own = replace(self._own, lateness=lateness)
 
     def _decide(self, now: float, exchange: Exchange) -> TrafficView:
         settings = self._instances.configuration.settings

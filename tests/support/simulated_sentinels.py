@@ -19,7 +19,7 @@ from quorate.agents.sentinel.decide.reports import (
     Situation,
     Target,
 )
-from quorate.agents.sentinel.decide.rule import Window
+from quorate.agents.sentinel.decide.rule import Window, tolerances
 
 TICK = 0.25
 QUICK = 0.005
@@ -39,6 +39,7 @@ class Sentinel:
     judgement: majority.Judgement
     window: Window
     own: NodeReport = field(default_factory=lambda: NodeReport(instances={}))
+    tolerances: dict[str, float] = field(default_factory=dict)
     received: dict[str, tuple[float, NodeReport]] = field(default_factory=dict)
 
 
@@ -50,6 +51,7 @@ class Site:
         silent: The nodes whose sentinels neither run nor hear.
         deaf: The (sender, receiver) pairs whose datagrams are lost.
         confirmations: What a member answers by (node, service), if it is not simply current.
+        clients: The client connections of each member by (node, service).
         events: Each (time, step, node, service) when it first takes effect.
     """
 
@@ -63,6 +65,7 @@ class Site:
         self.deaf: set[tuple[str, str]] = set()
         self.confirmations: dict[tuple[str, str], Confirmation | None] = {}
         self.verdicts: dict[tuple[str, str], ReadinessVerdict] = {}
+        self.clients: dict[tuple[str, str], int] = {}
         self.restrictions: dict[str, str] = {}
         self.pardons: dict[str, frozenset[str]] = {}
         self.eviction_obstacle = ""
@@ -115,7 +118,7 @@ class Site:
         self.now += TICK
         for node, sample in delays.items():
             sentinel = self.sentinels[node]
-            lateness = sentinel.window.add(self.now, (elapsed or {}).get(node, TICK), sample)
+            lateness = sentinel.window.add(self.now, (elapsed or {}).get(node, TICK), sample, sentinel.tolerances)
             sentinel.own = replace(sentinel.own, lateness=lateness)
             self._send(node)
         evicted = set()
@@ -131,7 +134,8 @@ class Site:
     def _instance(self, node: str, service: str) -> InstanceReport:
         is_asked = service in self.sentinels[node].judgement.to_confirm
         confirmation = self.confirmations.get((node, service), CURRENT) if is_asked else None
-        member = Member(nodes=self.nodes, since=self.started[node, service], confirmation=confirmation)
+        clients = self.clients.get((node, service), 0)
+        member = Member(nodes=self.nodes, since=self.started[node, service], clients=clients, confirmation=confirmation)
         return InstanceReport(service, self.verdicts.get((node, service), ReadinessVerdict(READY)), member=member)
 
     def _decide(self, node: str) -> set[str]:
@@ -155,6 +159,7 @@ class Site:
             absent=frozenset(self.absent),
             eviction_obstacle=self.eviction_obstacle,
         )
+        sentinel.tolerances = tolerances(situation)
         judgement = sentinel.judgement = majority.judge(situation, sentinel.judgement)
         sentinel.own = replace(own, votes=judgement.votes(), penalties=judgement.penalties())
         self._send(node)

@@ -37,7 +37,7 @@ class Member:
     """A running instance as a member of a database or broker cluster.
 
     Attributes:
-        nodes, client_service, test_queue: See :class:`quorate.agents.common.engine.Engine`.
+        nodes, client_service, test_queue, clients: See :class:`quorate.agents.common.engine.Engine`.
         since: When the member's sentinel began to watch the member's process.
         confirmation: The member's recently queried state. None unless a cut-off or an eviction may soon be due.
     """
@@ -46,6 +46,7 @@ class Member:
     since: float
     client_service: str = ""
     test_queue: str = ""
+    clients: int = 0
     confirmation: Confirmation | None = None
 
 

@@ -26,6 +26,13 @@ LATE = 0.2
 
 TCP takes at least as long to retransmit a lost segment.
 """
+LATE_PER_CLIENT = 0.0007
+LONGEST_LATE = 4.0
+"""A request to a cluster with many client connections is late only after this many seconds for each, up to a limit.
+
+A withdrawal makes a member's clients reconnect to the other members, which delays everybody in proportion to their
+number. A member that is only busy does less harm than that.
+"""
 WINDOW = 8.0
 WITHDRAW_AFTER = 1.25
 CUT_OFF_AFTER = 2.75
@@ -54,11 +61,16 @@ class Window:
         self._scale = scale
         self._samples: deque[_LateSample] = deque()
 
-    def add(self, now: float, elapsed: float, delays: Mapping[Target, float]) -> dict[Target, Lateness]:
+    def add(
+        self, now: float, elapsed: float, delays: Mapping[Target, float], tolerances: Mapping[str, float] | None = None
+    ) -> dict[Target, Lateness]:
         """Add a sample with each target's delay, which covers the last *elapsed* seconds.
 
-        Returns the lateness of each target in *delays*.
+        The delays of the services in *tolerances* are divided by those factors. Returns the lateness of each target in
+        *delays*.
         """
+        if tolerances:
+            delays = {target: delay / tolerances.get(target.service, 1) for target, delay in delays.items()}
         now /= self._scale
         if late := [target for target, delay in delays.items() if delay >= LATE * self._scale]:
             alone = [target for target in late if delays[target] >= CONTRAST * self._normal_delay(delays, target)]
@@ -130,6 +142,17 @@ def suspicions(situation: Situation) -> list[Suspicion]:
         found += _seen_of_itself(situation, target)
     found.sort(key=lambda suspicion: -suspicion.seconds)
     return [*_whole_nodes(situation, found), *found]
+
+
+def tolerances(situation: Situation) -> dict[str, float]:
+    """Return for each cluster the factor by which its requests may be slower than LATE.
+
+    All members count the clients of the whole cluster, so that one without clients judges like the others.
+    """
+    clients = Counter[str]()
+    for report in (*situation.reports.values(), *situation.silent.values()):
+        clients.update({service: member.clients for service, member in report.members.items()})
+    return {service: max(LATE, min(LATE_PER_CLIENT * count, LONGEST_LATE)) / LATE for service, count in clients.items()}
 
 
 def waiting_time(situation: Situation, observer: str, service: str, suspect: str = "") -> float:

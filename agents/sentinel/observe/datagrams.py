@@ -214,16 +214,18 @@ def _encode_member(member: Member, now: float) -> list[Any]:
         state.clients_wait,
         state.detail[:MAX_REASON],
     ]
-    return [member.nodes, round(now - member.since, 1), member.client_service, member.test_queue, confirmation]
+    age = round(now - member.since, 1)
+    return [member.nodes, age, member.client_service, member.test_queue, confirmation, member.clients]
 
 
 def _decode_member(fields: list[Any], now: float) -> Member:
-    nodes, age, client_service, test_queue, confirmation, *_ = fields
+    nodes, age, client_service, test_queue, confirmation, clients, *_ = fields
     return Member(
         nodes=tuple(map(str, nodes)),
         since=now - age,
         client_service=str(client_service),
         test_queue=str(test_queue),
+        clients=int(clients),
         confirmation=_decode_confirmation(confirmation) if confirmation else None,
     )
 

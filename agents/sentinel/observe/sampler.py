@@ -39,7 +39,12 @@ class Sampler:
         self._counts_from = NEVER
 
     def sample(
-        self, now: float, engines: Mapping[str, Engine], addresses: Mapping[str, str], further: Mapping[Target, float]
+        self,
+        now: float,
+        engines: Mapping[str, Engine],
+        addresses: Mapping[str, str],
+        further: Mapping[Target, float],
+        tolerances: Mapping[str, float],
     ) -> dict[Target, Lateness]:
         """Take one sample, and return the lateness of all targets.
 
@@ -47,6 +52,7 @@ class Sampler:
             engines: The engines of the local members, by service.
             addresses: The IP address of each peer.
             further: The delays that no probe measures.
+            tolerances: See :meth:`.Window.add`.
         """
         elapsed = now - self._sampled_at
         self._sampled_at = now
@@ -68,7 +74,7 @@ class Sampler:
                 link = Target(node, service, Request.REPLICATION)
                 delays[link] = math.inf if link in self._retransmissions.lossy else 0.0
         self._recorded.append((now, elapsed, delays))
-        return self._window.add(now, elapsed, delays)
+        return self._window.add(now, elapsed, delays, tolerances)
 
     def recording(self) -> dict[str, Any]:
         """Return the recent samples as JSON data, from which the rule can be run again.

@@ -127,7 +127,9 @@ def test_long_reason_is_shortened(pair: Pair) -> None:
 def test_evidence_and_votes_arrive_unchanged(pair: Pair) -> None:
     now = pair.clock.monotonic()
     confirmation = Confirmation(is_current=True, identity="uuid", task="is a donor", clients_wait=True, detail="A lock")
-    member = Member(nodes=("n1", "n2"), since=900.0, client_service="sql", test_queue="q", confirmation=confirmation)
+    member = Member(
+        nodes=("n1", "n2"), since=900.0, client_service="sql", test_queue="q", clients=7, confirmation=confirmation
+    )
     report = NodeReport(
         instances={"db": InstanceReport("galera", port=3306, writer="n1", scheme="https", member=member)},
         lateness={Target("n3", "galera", Request.CAUSAL_READ, "192.0.2.10"): Lateness(1.5, True, 0.5)},

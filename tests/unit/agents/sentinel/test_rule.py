@@ -44,6 +44,36 @@ def test_hung_node_is_withdrawn_within_two_seconds_and_cut_off_within_four(site:
     assert not site.steps(EscalationStep.EVICT)
 
 
+def with_broker_clients(*counts: int) -> Site:
+    site = Site()
+    site.clients = {(node, "rabbitmq"): count for node, count in zip(site.nodes, counts, strict=True)}
+    site.run(2 * TICK)
+    return site
+
+
+@pytest.mark.parametrize("counts", [(1300, 1300, 1300), (1950, 1950, 0), (0, 1950, 1950)])
+def test_busy_broker_keeps_the_clients_of_a_thousand_hypervisors(counts: tuple[int, ...]) -> None:
+    site = with_broker_clients(*counts)
+    site.faults = [lambda _, target: 2.0 if target[:2] == ("n3", "rabbitmq") else None]
+    site.run(3 * WINDOW)
+    assert not site.steps()
+
+
+def test_equally_busy_broker_of_a_small_cloud_is_withdrawn() -> None:
+    site = with_broker_clients(50, 50, 50)
+    site.faults = [lambda _, target: 2.0 if target[:2] == ("n3", "rabbitmq") else None]
+    site.run(WINDOW)
+    assert site.first(EscalationStep.WITHDRAW, "n3", "rabbitmq") <= 2
+
+
+def test_hung_broker_of_a_thousand_hypervisors_is_still_cut_off() -> None:
+    site = with_broker_clients(1300, 1300, 1300)
+    site.faults = [unanswered(site, "n3", "rabbitmq"), holds_up(site, "n3", "rabbitmq")]
+    site.run(WINDOW)
+    assert site.first(EscalationStep.CUT_OFF, "n3", "rabbitmq") <= 6.5
+    assert {node for _, node, _ in site.steps()} == {"n3"}
+
+
 def test_one_parameter_scales_the_times() -> None:
     site = Site(scale=3)
     hang(site, "n3")
