@@ -19,6 +19,12 @@ CONFIRMATION_LIFETIME = 4.0
 """Seconds for which a confirmation is valid, counted from the start of the query."""
 CONFIRMATION_INTERVAL = 0.9
 KILL_TIMEOUT = 10.0
+CATCH_UP_SHARE = 0.5
+LONGEST_CATCH_UP = 30.0
+"""A task excuses the member afterwards for this share of its length, between CUT_OFF_AFTER and this many seconds.
+
+After a broker has restored thousands of replicas, its first test message can take ten seconds.
+"""
 
 
 class LocalMember:
@@ -40,7 +46,7 @@ class LocalMember:
         self._confirmation: tuple[float, Confirmation | None] = (NEVER, None)
         self._confirm_at = NEVER
         self._task = ""
-        self._task_seen_at = self._excused_until = NEVER
+        self._task_began_at = self._task_seen_at = self._excused_until = NEVER
 
     def refresh(self) -> None:
         """Load the agent's engine, and read the name of the test queue.
@@ -64,6 +70,7 @@ class LocalMember:
             since=self._since,
             client_service=self.engine.client_service,
             test_queue=self._test_queue,
+            clients=self.engine.clients(),
             confirmation=confirmation if now - asked_at <= CONFIRMATION_LIFETIME else None,
         )
 
@@ -91,11 +98,16 @@ class LocalMember:
         self._on_change()
 
     def _with_last_task(self, confirmation: Confirmation, now: float) -> Confirmation:
-        """Keep reporting a task that has just ended, because the member needs a moment to catch up with its peers."""
+        """Keep reporting a task that has just ended, because the member needs time to catch up with its peers."""
+        length = self._task_seen_at - self._task_began_at if self._task_seen_at > NEVER else 0.0
+        catch_up = max(CUT_OFF_AFTER, min(CATCH_UP_SHARE * length, LONGEST_CATCH_UP))
+        had_task = now - self._task_seen_at <= max(2 * CONFIRMATION_LIFETIME, catch_up)
         if confirmation.task:
+            if not had_task:
+                self._task_began_at = now
             self._task, self._task_seen_at = confirmation.task, now
             return confirmation
         # Count from the first answer without the task, because a slow member is asked less often.
-        if now - self._task_seen_at <= 2 * CONFIRMATION_LIFETIME:
-            self._excused_until, self._task_seen_at = now + CUT_OFF_AFTER, NEVER
+        if had_task:
+            self._excused_until, self._task_seen_at = now + catch_up, NEVER
         return replace(confirmation, task=self._task) if now < self._excused_until else confirmation
