@@ -32,8 +32,8 @@ def test_modules_are_loaded_only_where_queues_can_be_mirrored(tmp_path: Path, ha
     if has_mirroring:
         (tmp_path / "rabbit_mirror_queue_master.beam").touch()
     modules = ",".join(path.stem for path in SCRIPTS.glob("quorate_*.erl"))
-    running = evaluate(f"[Name || Name <- [{modules}], is_pid(whereis(Name))]", tmp_path, erlang.boot_flags())
-    assert running == (f"[{modules}]" if has_mirroring else "[]")
+    loaded = evaluate(f"[Name || Name <- [{modules}], erlang:module_loaded(Name)]", tmp_path, erlang.boot_flags())
+    assert loaded == (f"[{modules}]" if has_mirroring else "[]")
 
 
 @pytest.mark.parametrize(
@@ -43,7 +43,8 @@ def test_modules_are_loaded_only_where_queues_can_be_mirrored(tmp_path: Path, ha
 def test_a_module_that_fails_to_load_is_reported_and_the_next_one_starts(
     tmp_path: Path, source: str | None, cause: str
 ) -> None:
-    shutil.copy(SCRIPTS / "quorate_minority_guard.erl", tmp_path)
+    for name in ("quorate_mirrors.erl", "quorate_minority_guard.erl"):
+        shutil.copy(SCRIPTS / name, tmp_path)
     # The guard starts only if this module is in the code path.
     (tmp_path / "rabbit_mirror_queue_master.beam").touch()
     if source:

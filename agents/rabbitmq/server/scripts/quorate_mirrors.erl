@@ -1,0 +1,67 @@
+%% Keep thousands of mirrored queues from holding up the clients. This module is loaded only on RabbitMQ 3.
+%%
+%% An idle replica never rests. Its process of the module gm collects its garbage 250 ms after it has handled a message,
+%% but the timer's own message starts the timer again: see force_gc in
+%% https://github.com/rabbitmq/rabbitmq-server/blob/v3.10.8/deps/rabbit/src/gm.erl. One more clause handles that message
+%% without starting the timer. Any other message still starts it.
+%%
+%% A returning broker stalls all queues. It starts all its mirrors at once, and each leader then waits for a transaction
+%% behind those of all other queues: see on_vhost_up in rabbit_mirror_queue_misc.erl, in the same directory. Instead,
+%% only a few mirrors join at a time.
+%%
+%% Neither has a setting, so the two modules are compiled again from their debug information. A module without that
+%% information stays as it is.
+-module(quorate_mirrors).
+-export([start/0, add_in_turn/1]).
+
+-define(REST_AFTER_COLLECTION, "handle_info(force_gc, State) ->
+  garbage_collect(),
+  {noreply, State#state{force_gc_timer = undefined}, flush_timeout(State)}.").
+-define(JOINS, 8).
+% Milliseconds after which one more mirror may join, although none has finished.
+-define(PATIENCE, 500).
+
+start() ->
+  recompile(gm, fun with_rest/1),
+  recompile(rabbit_mirror_queue_misc, fun with_turns/1).
+
+recompile(Module, Change) ->
+  File = code:which(Module),
+  case is_list(File) andalso beam_lib:chunks(File, [abstract_code]) of
+    {ok, {Module, [{abstract_code, {raw_abstract_v1, Forms}}]}} ->
+      {ok, Module, Code} = compile:noenv_forms(lists:map(Change, Forms), [binary]),
+      {module, Module} = code:load_binary(Module, File, Code);
+    _ -> ok
+  end.
+
+with_rest({function, Line, handle_info, 2, Clauses}) ->
+  {ok, Tokens, _} = erl_scan:string(?REST_AFTER_COLLECTION),
+  {ok, {function, _, _, _, First}} = erl_parse:parse_form(Tokens),
+  {function, Line, handle_info, 2, First ++ Clauses};
+with_rest(Form) -> Form.
+
+with_turns({function, Line, on_vhost_up, 1, [{clause, Line1, Arguments, Guards, Body}]}) ->
+  {function, Line, on_vhost_up, 1, [{clause, Line1, Arguments, Guards, lists:map(fun with_turns/1, Body)}]};
+with_turns({lc, Line, {call, _, {atom, _, add_mirror}, _}, [{generate, _, _, Queues}]}) ->
+  {call, Line, {remote, Line, {atom, Line, ?MODULE}, {atom, Line, add_in_turn}}, [Queues]};
+with_turns(Form) -> Form.
+
+% The caller is a server of RabbitMQ, so another process receives the messages of the monitors.
+add_in_turn(Queues) ->
+  {_, Done} = spawn_monitor(fun() -> add(Queues, ?JOINS) end),
+  receive
+    {'DOWN', Done, _, _, normal} -> ok;
+    {'DOWN', Done, _, _, Reason} -> exit(Reason)
+  end.
+
+add([], _) -> ok;
+add(Queues, 0) ->
+  receive
+    {'DOWN', _, _, _, normal} -> add(Queues, 1);
+    {'DOWN', _, _, _, Reason} -> exit(Reason)
+  after ?PATIENCE -> add(Queues, 1)
+  end;
+add([Queue | Others], Free) ->
+  % As in RabbitMQ's own loop, a mirror that exits does not fail the boot, but any other error does.
+  spawn_monitor(fun() -> try rabbit_mirror_queue_misc:add_mirrors(Queue, [node()], sync) catch exit:_ -> ok end end),
+  add(Others, Free - 1).
