@@ -97,6 +97,34 @@ def test_a_declaration_sleeps_until_the_dead_queue_is_gone_and_ends_with_its_cli
     patient.connection.close()
 
 
+@needs_mirrors
+def test_the_replicas_of_an_idle_queue_do_no_work(lab: Lab) -> None:
+    client = channel(lab, "n1")
+    client.queue_declare(KEPT, arguments=CLASSIC)
+    client.basic_publish("", KEPT, b"then nothing more")
+    code = f"""
+        {{ok, Queue}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{KEPT}">>)),
+        Work = fun() -> [rpc:call(node(Gm), erlang, process_info, [Gm, reductions])
+            || {{Gm, _}} <- amqqueue:get_gm_pids(Queue)] end,
+        timer:sleep(1000), Before = Work(), timer:sleep(1000), {{length(Before), Before =:= Work()}}."""
+    try:
+        assert lab.exec("n1", ["rabbitmqctl", "eval", code]).out.strip() == "{3,true}"
+    finally:
+        client.queue_delete(KEPT)
+        client.connection.close()
+
+
+def test_a_broker_ends_a_connection_whose_data_stays_unacknowledged(lab: Lab) -> None:
+    client = channel(lab, "n1")
+    code = """lists:usort([Milliseconds || Port <- erlang:ports(), {ok, {_, Own}} <- [catch inet:sockname(Port)],
+        lists:member(Own, [5671, 5672]), {ok, _} <- [inet:peername(Port)],
+        {ok, [{raw, _, _, <<Milliseconds:32/native>>}]} <- [inet:getopts(Port, [{raw, 6, 18, 4}])]])."""
+    try:
+        assert lab.exec("n1", ["rabbitmqctl", "eval", code]).out.strip() == "[30000]"
+    finally:
+        client.connection.close()
+
+
 def test_pacemaker_recovers_other_resources_while_a_broker_boots_slowly(lab: Lab) -> None:
     def pid(node: str, program: str) -> str:
         return lab.exec(node, ["pgrep", "-xo", program], check=False).out

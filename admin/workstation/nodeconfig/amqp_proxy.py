@@ -19,17 +19,25 @@ UNIT = "quorate-amqp-proxy.service"
 HYPERVISOR_PORT = 573
 """The port of a hypervisor's AMQP proxy. A controller's proxy has another port, so that one host can run both."""
 READINESS_PORT = 574
+_CHECK_INTERVAL = 5
+_CHECK_INTERVAL_WITH_SENTINELS = 30
+"""Seconds between a hypervisor's checks of one broker.
+
+The sentinels make a withdrawn node reset its hypervisors' connections at once. The checks then only back that up, and
+a thousand hypervisors need not open 600 connections a second for them.
+"""
 
 
 class Brokers(NamedTuple):
     """The brokers as *servers* (``ADDRESS:PORT`` by node name).
 
     On *readiness_port*, the HAProxy of each broker's node says whether to use that broker. The port is 0 if there is
-    only one broker, or if the node of a broker has no HAProxy.
+    only one broker, or if the node of a broker has no HAProxy. A hypervisor asks every *check_interval* seconds.
     """
 
     servers: Mapping[str, str]
     readiness_port: int
+    check_interval: int
 
 
 def brokers(site: Site) -> Brokers:
@@ -38,7 +46,15 @@ def brokers(site: Site) -> Brokers:
     port = broker.parameters["tls_port" if site.tls_everywhere else "port"]
     servers = {name: f"{bracketed(host.address)}:{port}" for name, host in broker.hosts.items()}
     reports_readiness = len(servers) > 1 and servers.keys() <= site.proxy_hosts.keys()
-    return Brokers(servers, READINESS_PORT if reports_readiness else 0)
+    interval = _CHECK_INTERVAL_WITH_SENTINELS if has_sentinels(site) else _CHECK_INTERVAL
+    return Brokers(servers, READINESS_PORT if reports_readiness else 0, interval)
+
+
+def has_sentinels(site: Site) -> bool:
+    """Return whether sentinels watch the brokers of *site*, and so make the hypervisors leave a hung one."""
+    sentinel = site.services.get("sentinel")
+    is_everywhere = sentinel is not None and site.services["rabbitmq"].hosts.keys() <= sentinel.hosts.keys()
+    return site.manages_brokers and is_everywhere
 
 
 def servers_for(site: Site, client: Host | None) -> list[str]:

@@ -393,6 +393,10 @@ def _messaging_sections(site: Site, client: Host | None, secrets: Secrets) -> Se
         # With only one server, Kombu sleeps after every attempt: 1 s, 3 s, 5 s and so on, up to this limit. With a
         # lower limit, the reconnections of a thousand hypervisors leave a busy broker no time for its failover.
         options["rabbit_interval_max"] = "15"
+    if client is None and amqp_proxy.has_sentinels(site):
+        # The proxy and the sentinels end a hypervisor's connections to a failed broker. A short timeout would also end
+        # those that only wait for a busy one, and so prolong a failover.
+        del options["heartbeat_timeout_threshold"]
     if rabbitmq.uses_quorum_queues(site, secrets):
         options |= _QUORUM_QUEUES
     elif broker.parameters["mirror"] == "none" and len(broker.hosts) > 1:

@@ -41,6 +41,14 @@ _EPMD_SOCKET = "/etc/systemd/system/epmd.socket.d/60-quorate.conf"
 # An idle scheduler would otherwise spin, and take CPU time from the other services. See
 # https://www.rabbitmq.com/docs/runtime#busy-waiting.
 _NO_BUSY_WAITING = "+sbwt none +sbwtdcpu none +sbwtdio none"
+# One supervisor starts all connections of a listener, one after another. On a busy broker, each start waits several
+# times for all other processes, so the clients of a failed broker would time out. Give each of the 10 acceptors its
+# own supervisor. rabbitmq.conf has no key for this: see boot() in rabbit_networking.erl.
+_PARALLEL_ACCEPTS = "-rabbit num_conns_sups 10"
+# The option TCP_USER_TIMEOUT for all accepted sockets. A hypervisor that has lost its path to this broker moves to
+# another, and this broker must then stop delivering its messages, long before the heartbeats are missed.
+_UNACKNOWLEDGED_LIMIT = "-kernel inet_default_listen_options [{{raw,6,18,<<{milliseconds}:32/native>>}}]"
+_UNACKNOWLEDGED_SECONDS = 30
 # oslo.messaging gives its streams a maximum age, but RabbitMQ deletes only whole segments, of 500 MB or 256,000 chunks.
 # So make the segments smaller. Unlike the policy key stream-max-segment-size-bytes, this Erlang flag also reaches
 # existing streams, and displaces no other policy. See init() in osiris_log.erl, and update_config() in
@@ -73,6 +81,8 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
         # Each worker runs one Mnesia transaction, and mostly waits for the peers. A failover needs several for every
         # queue. The default is one worker for each core.
         "default_worker_pool_size": "64",
+        # The level info has several lines for each mirrored queue whenever a broker fails or returns.
+        "log.mirroring.level": "warning",
         "cluster_partition_handling": parameters["partition_handling"],
         # Detect an unresponsive peer after about 15 s instead of 60 s.
         "net_ticktime": "15",
@@ -87,8 +97,18 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     check = render_template("mirrors.sh").decode() if needs_mirrors else ""
     yield ConfigFile("/etc/rabbitmq/conf.d/60-quorate.conf", content, group=user, mode=0o640, precondition=check)
     variables = _environment(site, broker, host)
-    if uses_quorum_queues(site, secrets) and "max_segment_size_chunks" not in variables["SERVER_ADDITIONAL_ERL_ARGS"]:
-        variables["SERVER_ADDITIONAL_ERL_ARGS"] += f" {_SMALL_SEGMENTS}"
+    # The peers' connections get that limit too, so it must not cut an operator's longer net_ticktime short.
+    ticktime = int(settings["net_ticktime"]) if settings["net_ticktime"].isdecimal() else 0
+    flags = [
+        _PARALLEL_ACCEPTS,
+        _UNACKNOWLEDGED_LIMIT.format(milliseconds=1000 * max(_UNACKNOWLEDGED_SECONDS, 2 * ticktime)),
+    ]
+    if uses_quorum_queues(site, secrets):
+        flags.append(_SMALL_SEGMENTS)
+    for flag in flags:
+        _, key, _ = flag.split()
+        if key not in variables["SERVER_ADDITIONAL_ERL_ARGS"]:
+            variables["SERVER_ADDITIONAL_ERL_ARGS"] += f" {flag}"
     content = render_template("rabbitmq-env.conf", variables=variables, inetrc=_INETRC)
     same_protocol = render_template("erlang-tls.sh", user=user, tls=site.tls_everywhere).decode()
     yield ConfigFile("/etc/rabbitmq/rabbitmq-env.conf", content, precondition=same_protocol)

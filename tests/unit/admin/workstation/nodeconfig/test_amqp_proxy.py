@@ -53,6 +53,25 @@ def test_routes(topology: str, controller: list[str], hypervisor: list[str], ask
     assert ("port 574" in rendered.get((HYPERVISORS, CONFIGURATION), "")) == asks_controllers
 
 
+@pytest.mark.parametrize(
+    ("sentinel", "interval", "has_short_heartbeat"),
+    [("", 5, True), (", sentinel: {on: [n1, n2]}", 5, True), (", sentinel: {}", 30, False)],
+)
+def test_a_hypervisor_watches_its_broker_closely_only_where_no_sentinel_does(
+    sentinel: str, interval: int, has_short_heartbeat: bool
+) -> None:
+    rendered = files(EVERYWHERE.replace("rabbitmq: {}", "rabbitmq: {}" + sentinel))
+    assert f"port 574 inter {interval}s " in rendered[HYPERVISORS, CONFIGURATION]
+    assert ("heartbeat_timeout_threshold" in rendered[HYPERVISORS, NOVA]) == has_short_heartbeat
+    assert "heartbeat_timeout_threshold" in rendered["n1", NOVA]
+
+
+@pytest.mark.parametrize(("ticktime", "milliseconds"), [(15, 30000), (60, 120000)])
+def test_the_limit_for_unacknowledged_data_exceeds_the_brokers_own_timeout(ticktime: int, milliseconds: int) -> None:
+    rendered = files(f"{EVERYWHERE}\nconfig: {{rabbitmq: {{net_ticktime: {ticktime}}}}}")
+    assert f"<<{milliseconds}:32/native>>" in rendered["n1", "/etc/rabbitmq/rabbitmq-env.conf"]
+
+
 @needs_haproxy
 @pytest.mark.parametrize("topology", [EVERYWHERE, ONE_WITHOUT_PROXY, ONE_WITHOUT_BROKER, EVERYWHERE + "\ntls: sst"])
 def test_haproxy_accepts_each_layout_with_ipv6(topology: str, tmp_path: Path) -> None:
