@@ -218,43 +218,51 @@ _AMQP = amqp_settings.Settings()
 
 @bench.command("amqp-scale")
 @click.option("--hypervisors", default=_AMQP.hypervisors, help="Number of hypervisors, including the real ones.")
-@click.option("--real", type=int, show_default="a third, at most 100", help="How many use the real oslo.messaging.")
-@click.option("--replicas", type=click.IntRange(0), default=0, help="Mirror each queue as mirror=exactly does.")
+@click.option("--real", type=int, show_default="a third, at most 30", help="How many use the real oslo.messaging.")
 @click.option(
-    "--client-settings",
-    type=click.Choice(["rendered", "stock"]),
-    default=_AMQP.client_settings,
-    help="Use the rendered options and local proxy, or the defaults of oslo.messaging and direct connections.",
+    "--fault",
+    "faults",
+    type=click.Choice(amqp_settings.FaultKind, case_sensitive=False),
+    multiple=True,
+    default=_AMQP.faults,
+    help="Kill a broker, pull its node's plug, or stop the broker with SIGSTOP. Repeatable.",
+)
+@click.option(
+    "--clients",
+    type=click.Choice(amqp_settings.Clients, case_sensitive=False),
+    multiple=True,
+    default=_AMQP.clients,
+    help="Use the rendered options and proxy, or oslo.messaging's defaults and direct connections. Repeatable.",
 )
 @click.option(
     "--client-option",
     "client_options",
     multiple=True,
     metavar="NAME=VALUE",
-    help="Override an option in [oslo_messaging_rabbit]. Repeatable.",
+    help="Override one of our options in [oslo_messaging_rabbit]. Repeatable.",
 )
-@click.option("--kill", default="", metavar="NODE", show_default=False, help="Kill the broker on NODE.")
-@click.option("--power-off", default="", metavar="NODE", show_default=False, help="Pull the plug of NODE.")
-@click.option("--rounds", default=_AMQP.rounds, help="Number of times to inject each fault.")
-@click.option("--interval", default=_AMQP.interval, help="Seconds between a hypervisor's calls, also in a fault.")
-@click.option("--before", default=_AMQP.before, help="Seconds of steady load before the first fault.")
+@click.option("--rate", default=_AMQP.rate, help="Calls a second of all simulated hypervisors together.")
+@click.option("--before", default=_AMQP.before, help="Seconds of steady load before each fault.")
 @click.option("--recovery-timeout", default=_AMQP.recovery_timeout, help="Seconds allowed for each step of recovery.")
 @click.option("--concurrency", default=_AMQP.concurrency, help="Maximum parallel connection attempts during ramp-up.")
 @_pass_session
 def bench_amqp_scale(session: Session, hypervisors: int, real: int | None, **options: Any) -> int:
-    """Measure how the RPC clients of many hypervisors recover from broker failures.
+    """Measure how the RPC calls of many hypervisors survive the failure of one broker.
 
-    A round ends when all hypervisors answer and the broker has rejoined. Clients do not return to that broker, so a
-    later fault for the same NODE hits the node with the most connections instead.
+    The faults are tried in turn, first with our clients and then with stock ones. Each hits the broker with the most
+    connections, and is held until the calls are good again. The next one waits until that broker has rejoined.
 
-    Exits with 1 if a hypervisor or a broker does not recover, or a confirmed cast to one hypervisor is lost. Exits
-    with 4 if the result is unknown, because the benchmark itself failed, was too slow or was interrupted.
+    Exits with 1 if, with our clients, a hypervisor or a broker does not recover, a confirmed message is lost, or the
+    sentinels remove another member. Exits with 4 if the result is unknown, because the benchmark itself failed, was too
+    slow or was interrupted.
 
     \b
     Examples:
-      make bench ARGS='amqp-scale --kill n2 --power-off n3 --rounds 3'
-      make bench ARGS='amqp-scale --hypervisors 300 --kill n2 --client-settings stock'
+      make bench ARGS=amqp-scale
+      make bench ARGS='amqp-scale --hypervisors 325 --fault crash --clients ours'
     """
-    settings = amqp_settings.Settings(hypervisors, min(100, hypervisors // 3) if real is None else real, **options)
-    with session.measuring(), amqp_run.measured(session.lab, settings, session.progress) as report:
-        return session.report(report, report.tables(), report.problems, report.unknown)
+    real = min(_AMQP.real, hypervisors // 3) if real is None else real
+    settings = amqp_settings.Settings(hypervisors, real, **options)
+    with session.measuring():
+        report = amqp_run.measure(session.lab, settings, session.progress)
+    return session.report(report, report.tables(), report.problems(), report.unknown())

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import random
 import socket
 import threading
@@ -16,20 +15,20 @@ from quorate.admin.workstation.nodeconfig.openstack import hypervisor_messaging
 from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, render
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.admin.workstation.nodeconfig.site import Site
-from quorate.agents.rabbitmq.queues.policies import mirror_definition
 from quorate.lab.cluster.config import with_lab_settings
+from quorate.lab.cluster.decisions import decisions
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.power import PowerAction, PowerFault
-from quorate.lab.faults.process import Processes, SignalName
+from quorate.lab.faults.process import Signal, SignalName
 from quorate.lab.faults.selection import NodesAt
-from quorate.lab.services import service
+from quorate.lab.services import client_port, service
 from quorate.lib.cluster.gateway import Gateway
 from quorate.lib.errors import Failed
 from quorate.lib.version import version_tuple
-from tests.bench.amqp_scale.connection import Login
 from tests.bench.amqp_scale.oslo import Oslo
-from tests.bench.amqp_scale.settings import FaultKind, Settings
+from tests.bench.amqp_scale.settings import Clients, FaultKind, Settings
+from tests.support.lab import sentinels
 
 VHOST = "amqp-scale"
 _SETUP_TIMEOUT = 300.0
@@ -37,16 +36,23 @@ _SETUP_TIMEOUT = 300.0
 _IPV4 = Path("/proc/sys/net/ipv4")
 
 
-def client_settings(lab: Lab, settings: Settings) -> Oslo:
-    """Return the lab's version of oslo.messaging, with the options that the clients are to use."""
+def client_settings(lab: Lab, settings: Settings, clients: Clients) -> Oslo:
+    """Return the lab's version of oslo.messaging, with the options that the *clients* are to use."""
     node = lab.nodes[0]
-    options = {}
-    if settings.client_settings == "rendered":
-        sections = hypervisor_messaging(Site(with_lab_settings(lab.topology)), Secrets(lab.secrets.files))
-        options = dict(sections["oslo_messaging_rabbit"])
-    options.update(option.partition("=")[::2] for option in settings.client_options)
+    sections = hypervisor_messaging(Site(with_lab_settings(lab.topology)), Secrets(lab.secrets.files))
+    options = dict(sections["oslo_messaging_rabbit"])
+    # The brokers' certificates do not have the address of the container with the proxies.
+    options.pop("ssl_enforce_hostname_verification", None)
+    if clients == Clients.STOCK:
+        options = {name: value for name, value in options.items() if name.startswith("ssl")}
+    else:
+        options.update(option.partition("=")[::2] for option in settings.client_options)
     version = lab.exec(node, ["dpkg-query", "-W", "-f=${source:Upstream-Version}", "python3-oslo.messaging"]).out
     return Oslo(version_tuple(version)[0], options)
+
+
+def port(lab: Lab) -> int:
+    return client_port(service("rabbitmq").port, lab.ca_file)
 
 
 def rendered_proxy(lab: Lab) -> str:
@@ -73,24 +79,26 @@ def python_command(lab: Lab) -> list[str]:
 
 def control(lab: Lab, timeout: float = TIMEOUT) -> Ctl:
     """Return rabbitmqctl on a node whose broker accepts connections, if there is one."""
-    serving = (node for node in lab.nodes if not service("rabbitmq").connection_problem(lab.address(node)))
+    broker = service("rabbitmq")
+    serving = (node for node in lab.nodes if not broker.connection_problem(lab.address(node), ca_file=lab.ca_file))
     return Ctl(Gateway(lab.remote, next(serving, lab.nodes[0])), timeout)
 
 
-def create_vhost(lab: Lab, replicas: int = 0) -> None:
-    """Create the empty test vhost, with the policies of vhost ``/``, or else that many *replicas* of each queue."""
+def create_vhost(lab: Lab) -> None:
+    """Create the empty test vhost, with the policies of vhost ``/``."""
     ctl = control(lab, _SETUP_TIMEOUT)
     if has_vhost(lab):
-        ctl.text("delete_vhost", VHOST)
+        delete_vhost(lab)
     ctl.text("add_vhost", VHOST)
     ctl.text("set_permissions", "--vhost", VHOST, lab.amqp_login()[0], ".*", ".*", ".*")
     for row in ctl.rows("list_policies", "--vhost", "/"):
         options = (f"--{key}={text(row, key)}" for key in ("apply-to", "priority"))
         policy = (text(row, key) for key in ("name", "pattern", "definition"))
         ctl.text("set_policy", "--vhost", VHOST, *options, *policy)
-    if replicas:
-        definition = json.dumps(mirror_definition("exactly", replicas, "automatic"))
-        ctl.text("set_policy", "--vhost", VHOST, "--apply-to=queues", "--priority=9", "replicas", ".*", definition)
+
+
+def delete_vhost(lab: Lab) -> None:
+    control(lab, _SETUP_TIMEOUT).text("delete_vhost", VHOST)
 
 
 def has_vhost(lab: Lab) -> bool:
@@ -99,31 +107,30 @@ def has_vhost(lab: Lab) -> bool:
 
 @contextmanager
 def injected(lab: Lab, fault: FaultKind, node: str) -> Iterator[float]:
-    """Kill the broker on *node*, or pull its plug until the block ends. Yield the monotonic time of the fault."""
-    if fault == FaultKind.KILL:
-        broker = service("rabbitmq")
-        sent = Processes(broker.user, broker.commands).send_signal(lab, node, SignalName.KILL).sent
-        # Containers share the host's wall clock.
-        yield time.monotonic() - (time.time() - sent)
-    else:
+    """Keep the *fault* on *node* until the block ends. Yield the monotonic time at which it took effect."""
+    which = NodesAt(lab.nodes.index(node) + 1)
+    if fault == FaultKind.PLUG:
         with ExitStack() as plug:
             # The injection takes seconds, and the node falls silent somewhere in between.
-            with _reachable_times(lab.address(node)) as moments:
-                plug.enter_context(
-                    PowerFault(PowerAction.PULL_PLUG, NodesAt(lab.nodes.index(node) + 1)).inject(lab, random.Random())
-                )
+            with _reachable_times((lab.address(node), port(lab))) as moments:
+                plug.enter_context(PowerFault(PowerAction.PULL_PLUG, which).inject(lab, random.Random()))
             yield moments[-1]
+    else:
+        signal = SignalName.KILL if fault == FaultKind.CRASH else SignalName.STOP
+        with Signal(signal, "rabbitmq", which).inject(lab, random.Random()) as injection:
+            # Containers share the host's wall clock.
+            yield time.monotonic() - (time.time() - injection.facts["sent"][node])
 
 
 @contextmanager
-def _reachable_times(address: str) -> Iterator[list[float]]:
-    """Yield a list of monotonic times: now, and then whenever the broker at *address* accepts a connection."""
+def _reachable_times(endpoint: tuple[str, int]) -> Iterator[list[float]]:
+    """Yield a list of monotonic times: now, and then whenever the broker at *endpoint* accepts a connection."""
     moments = [time.monotonic()]
     done = threading.Event()
 
     def watch() -> None:
         while not done.wait(0.1):
-            with suppress(OSError), socket.create_connection((address, Login.port), 0.5):
+            with suppress(OSError), socket.create_connection(endpoint, 0.5):
                 moments.append(time.monotonic())
 
     threading.Thread(target=watch, daemon=True).start()
@@ -131,6 +138,11 @@ def _reachable_times(address: str) -> Iterator[list[float]]:
         yield moments
     finally:
         done.set()
+
+
+def await_recovery(lab: Lab, timeout: float) -> None:
+    """Wait until the lab is healthy, and the next fault does not count as a relapse. Raises Failed."""
+    sentinels.await_recovery(lab, timeout)
 
 
 def rejoined(lab: Lab) -> bool:
@@ -151,7 +163,19 @@ def oldest_version(status: Row) -> str:
     return min(filter(None, found), key=version_tuple, default="")
 
 
-def alarms(status: Row) -> tuple[str, ...]:
+def other_harm(lab: Lab, node: str, since: float) -> list[str]:
+    """Describe the alarms, and what the sentinels have removed from other nodes after the Unix time *since*."""
+    found = {f"RabbitMQ has an alarm: {alarm}" for alarm in _alarms(control(lab).mapping("cluster_status"))}
+    for observer in lab.nodes if any(each.name == "sentinel" for each in lab.topology.services) else ():
+        found |= {
+            f"the sentinels decided to {each.step} {each.service or 'the node'} on {each.node}: {each.evidence}"
+            for each in decisions(lab, observer)
+            if each.at >= since and each.node != node
+        }
+    return sorted(found)
+
+
+def _alarms(status: Row) -> tuple[str, ...]:
     """Return the alarms in the output of ``cluster_status``, such as ``disk on rabbit@n3``."""
     alarms = status.get("alarms")
     return tuple(

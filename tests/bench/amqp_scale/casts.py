@@ -11,9 +11,8 @@ from dataclasses import dataclass
 from tests.bench.amqp_scale.oslo import Exchange, encode
 from tests.bench.amqp_scale.service import Context, Link
 
-_CAST_INTERVAL = 0.5
+_CAST_INTERVAL = 2.0
 """Seconds between the casts of one publisher."""
-_FANOUT_COPIES_PER_SECOND = 50
 
 
 @dataclass(frozen=True)
@@ -28,7 +27,7 @@ class Deliveries:
 
 
 class Casts:
-    """Each of *publishers* sends casts until :meth:`stop`, to all hypervisors if *fanout*, or else to a random one."""
+    """Each of *publishers* casts to random hypervisors until :meth:`stop`, or else sends one *fanout* to all."""
 
     def __init__(self, context: Context, publishers: Sequence[Link], *, fanout: bool) -> None:
         self._context = context
@@ -55,9 +54,7 @@ class Casts:
 
     async def _send_to_all(self, link: Link) -> None:
         recipients = set(range(self._context.settings.hypervisors))
-        while not self._stopped:
-            await self._send(link, self._context.oslo.fanout_exchange("compute"), "", recipients)
-            await asyncio.sleep(len(recipients) / _FANOUT_COPIES_PER_SECOND)
+        await self._send(link, self._context.oslo.fanout_exchange("compute"), "", recipients)
 
     async def _send(self, link: Link, exchange: Exchange, key: str, recipients: set[int]) -> None:
         token = secrets.token_hex(8)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import errno
 import socket
+import ssl
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -21,7 +22,6 @@ from tests.bench.amqp_scale.proxy import Proxies
 
 CONNECT_TIMEOUT = 5.0
 """kombu's limit in seconds for each step of connecting. oslo.messaging has no option for it."""
-CANCELLED = "the broker cancelled a consumer"
 _CAPABILITIES = {"authentication_failure_close": True, "consumer_cancel_notify": True}
 _LOCAL_ERRORS = (errno.EMFILE, errno.ENFILE, errno.EADDRNOTAVAIL)
 """These are failures of the benchmark, not of the broker."""
@@ -49,6 +49,7 @@ class Login:
     vhost: str
     port: int = 5672
     proxies: Proxies | None = None
+    tls: ssl.SSLContext | None = None
 
     def endpoints(self, host: str) -> dict[str, tuple[str, int]]:
         """Return the addresses and ports in the ``transport_url`` of *host*, by a name for messages."""
@@ -81,7 +82,7 @@ class Connection(asyncio.Protocol):
         start = spec.Connection.StartOk({"capabilities": _CAPABILITIES}, "PLAIN", f"\0{login.user}\0{login.password}")
         try:
             async with asyncio.timeout(CONNECT_TIMEOUT):
-                await loop.create_connection(lambda: self, *endpoint)
+                await loop.create_connection(lambda: self, *endpoint, ssl=login.tls)
             await self._round_trip(frame.ProtocolHeader(), timeout=CONNECT_TIMEOUT)
             tune = await self._round_trip(frame.Method(0, start), timeout=CONNECT_TIMEOUT)
             heartbeat = min(wanted, tune.heartbeat or wanted)
@@ -92,7 +93,7 @@ class Connection(asyncio.Protocol):
                 raise ConnectTimeout(f"no answer within {CONNECT_TIMEOUT:g} s") from None
             if error.errno in _LOCAL_ERRORS:
                 raise
-            raise ConnectionLost(str(error)) from None
+            raise ConnectionLost(str(error) or type(error).__name__) from None
         if heartbeat:
             self._check_heartbeat(heartbeat)
 
@@ -170,7 +171,7 @@ class Connection(asyncio.Protocol):
             case spec.Basic.Return():
                 self._returned = True
             case spec.Basic.Cancel():
-                self.close(CANCELLED)
+                self.close("the broker cancelled a consumer")
             case spec.Channel.Close() if self._reply and not self._reply.done():
                 self._write(frame.Method(1, spec.Channel.CloseOk()))  # type: ignore[no-untyped-call]
                 self._resolve(ChannelClosed(method.reply_text))

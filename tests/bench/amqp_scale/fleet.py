@@ -7,7 +7,7 @@ import json
 import resource
 import secrets
 import time
-from collections import Counter, deque
+from collections import deque
 from collections.abc import Sequence
 from contextlib import nullcontext
 from pathlib import Path
@@ -15,12 +15,16 @@ from subprocess import PIPE, STDOUT
 from typing import Any
 from urllib.parse import quote
 
+from quorate.lab.checkers.failover import DEADLINE
 from quorate.lib.errors import Problem
+from tests.bench.amqp_scale.calls import schedules
 from tests.bench.amqp_scale.casts import Casts
 from tests.bench.amqp_scale.oslo import encode
 from tests.bench.amqp_scale.service import Conductor, Context, Hypervisor, Link
 
 _TICK = 0.2
+_SWEEP_CALLS = 16
+_SWEEP_POLL_INTERVAL = 0.03
 _EXIT_TIMEOUT = 15.0
 _SPARE_DESCRIPTORS = 200
 """File descriptors that the process needs besides its connections."""
@@ -29,34 +33,28 @@ _SPARE_DESCRIPTORS = 200
 class Fleet:
     """All services. Create it in the event loop; the simulated ones then begin to connect.
 
-    *python* is the command that runs Python with oslo.messaging. *groups* has the hypervisors' numbers by their kind.
+    *python* is the command that runs Python with oslo.messaging. *ca* is the certificate that it is to trust.
     """
 
-    def __init__(self, context: Context, python: Sequence[str] = ()) -> None:
+    def __init__(self, context: Context, python: Sequence[str] = (), ca: str = "") -> None:
         settings = context.settings
         self._context = context
         self._python = python
+        self._ca = ca
         self._conductors = [Conductor(context, host) for host in settings.controllers]
         # These have connections of their own, so that an unconfirmed cast delays no probe.
         self._cast_links = [Link(context, host) for host in settings.controllers]
         self._fanout_link = Link(context, settings.controllers[0])
         self._hypervisors = [Hypervisor(context, number) for number in range(settings.simulated)]
-        self.groups = {"simulated": range(settings.simulated)}
+        self.schedules = schedules(settings)
         asyncio.get_running_loop().set_exception_handler(self._on_loop_error)
         context.spawn(self._measure_lag())
         if settings.real:
-            self.groups["real"] = range(settings.simulated, settings.hypervisors)
             context.spawn(self._run_real_services())
 
     def open_links(self) -> list[Link]:
         """Return the connections that the simulated hypervisors believe to be up."""
         return [link for hypervisor in self._hypervisors for link in hypervisor.links if link.up.is_set()]
-
-    async def connections(self) -> Counter[str]:
-        """Count by node the connections of all proxies, or else the direct ones of the simulated hypervisors."""
-        if proxies := self._context.login.proxies:
-            return await asyncio.to_thread(proxies.connections)
-        return Counter(link.node for link in self.open_links())
 
     def connected(self) -> bool:
         return len(self.open_links()) == 3 * len(self._hypervisors)
@@ -67,8 +65,21 @@ class Fleet:
     def start_load(self) -> None:
         """End the ramp-up. From now on the hypervisors probe, and may all reconnect at once."""
         self._context.limiter = nullcontext()
-        for hypervisor in self._hypervisors:
-            self._context.spawn(hypervisor.probe_forever())
+        self._context.spawn(self._probe_forever())
+
+    async def sweep(self) -> None:
+        """Let each simulated hypervisor probe once more. Only a few calls are under way, so that no backlog grows."""
+        hosts = iter(range(len(self._hypervisors)))
+        answers = self._context.events.answers
+
+        async def call_in_turn() -> None:
+            for host in hosts:
+                due = time.monotonic()
+                self._context.spawn(self._hypervisors[host].probe(due))
+                while due not in answers[host] and time.monotonic() < due + DEADLINE:
+                    await asyncio.sleep(_SWEEP_POLL_INTERVAL)
+
+        await asyncio.gather(*(call_in_turn() for _ in range(_SWEEP_CALLS)))
 
     def fanout(self) -> set[int]:
         """Cast to all hypervisors. Return a set that fills with those that receive the message."""
@@ -89,6 +100,11 @@ class Fleet:
     def _on_loop_error(self, loop: object, details: dict[str, Any]) -> None:
         self._context.events.crashed(details.get("exception") or RuntimeError(details["message"]))
 
+    async def _probe_forever(self) -> None:
+        for host, due in self.schedules["simulated"].calls(time.monotonic()):
+            await asyncio.sleep(due - time.monotonic())
+            self._context.spawn(self._hypervisors[host].probe(due))
+
     async def _measure_lag(self) -> None:
         while True:
             due = time.monotonic() + _TICK
@@ -97,19 +113,15 @@ class Fleet:
 
     async def _run_real_services(self) -> None:
         """Run ``real_services.py``. It gets the password on standard input, and ends when that is closed."""
-        settings = self._context.settings
+        schedule = self.schedules["real"]
         login = self._context.login
         events = self._context.events
         account = f"{login.user}:{quote(login.password, safe='')}"
         urls = {}
-        for number in self.groups["real"]:
+        for number in schedule.hosts:
             hosts = ",".join(f"{account}@{address}:{port}" for address, port in login.endpoints(f"hv{number}").values())
             urls[number] = f"rabbit://{hosts}/{login.vhost}"
-        job = {
-            "urls": urls,
-            "options": self._context.oslo.options,
-            "interval": settings.interval,
-        }
+        job = {"urls": urls, "options": self._context.oslo.options, "rate": schedule.rate, "ca": self._ca}
         source = Path(__file__).with_name("real_services.py").read_text(encoding="utf-8")
         process = await asyncio.create_subprocess_exec(
             *self._python, "-c", source, stdin=PIPE, stdout=PIPE, stderr=STDOUT, start_new_session=True
@@ -122,8 +134,8 @@ class Fleet:
             async for data in process.stdout:
                 line = data.decode(errors="replace").replace(account, "***").strip()
                 match json.loads(line) if line.startswith('["') else None:
-                    case ["answer", number, sent, arrived]:
-                        events.answers[number].append((sent, arrived))
+                    case ["answer", number, due, arrived]:
+                        events.answers[number].setdefault(due, arrived)
                     case ["cast", number, token]:
                         events.casts[token].add(number)
                     case ["lag", seconds]:

@@ -1,159 +1,212 @@
-"""The results of an AMQP scale test, and their tables."""
+"""The results of an AMQP scale test, and their tables. A time of None means "never"."""
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from tests.bench.amqp_scale.casts import Deliveries
-from tests.bench.amqp_scale.counters import Recovery
 from tests.bench.amqp_scale.oslo import Oslo
-from tests.bench.amqp_scale.settings import Settings
-from tests.bench.amqp_scale.usage import Usage
-from tests.bench.results import MIB, Stats, Table
+from tests.bench.amqp_scale.settings import Clients, FaultKind, Settings
+from tests.bench.amqp_scale.usage import CLIENTS, MACHINE, PROXIES
+from tests.bench.results import MIB, Table
 
-_MAX_ERROR_ROWS = 15
+_ERRORS_PER_TRIAL = 4
+_RESOLUTION = 1.0
+"""Seconds. A ratio is not computed from a shorter time."""
 
 
-@dataclass
-class Round:
-    """The results of one fault.
+@dataclass(frozen=True)
+class Times:
+    """What one kind of hypervisor saw, in seconds. :mod:`quorate.lab.checkers.failover` defines the two times.
 
-    Attributes:
-        connections: How many connections the failed broker had, as ``Fleet.connections`` counts them.
-        recovery: By kind of hypervisor, ``simulated`` or ``real``.
-        rejoined_s: Seconds until the broker was back. They count from the power-on if the node was kept off.
-        reconnected_s: Seconds until the simulated hypervisors had all their connections and consumers again.
-        casts: The casts to single hypervisors, from the fault until the broker was back.
-        fanouts: The fanout casts, from the fault until all hypervisors had answered.
-        cancelled: How many simulated consumers a broker cancelled.
-        unreached: How many hypervisors missed the fanout cast that ends the round, or None if none was sent.
+    *longest_s* is the duration of the slowest answered call of the failover.
     """
 
-    title: str
-    connections: int
-    recovery: dict[str, Recovery] = field(default_factory=dict)
-    rejoined_s: float | None = None
-    reconnected_s: float | None = None
-    casts: Deliveries = field(default_factory=Deliveries)
-    fanouts: Deliveries = field(default_factory=Deliveries)
-    cancelled: int = 0
-    unreached: int | None = None
+    failover_s: float | None
+    longest_s: float | None
+    return_s: float | None
+    longest_in_return_s: float | None
 
-    def summary(self) -> str:
-        return f"{self.title}: " + "; ".join(
-            f"{each.answered} of {each.total} {kind} answered (half: {_seconds(each.median_s)}, "
-            f"all: {_seconds(each.all_s)})"
-            for kind, each in self.recovery.items()
-        )
+
+@dataclass(frozen=True)
+class Phase:
+    """The length of a phase in *seconds*, and the *cpu* seconds of each consumer, as :mod:`.usage` names them."""
+
+    seconds: float
+    cpu: dict[str, float]
+
+    def survivors(self, failed: str) -> float:
+        """Return the CPU seconds of all brokers but the one on the node *failed*."""
+        return sum(used for name, used in self.cpu.items() if name not in (failed, PROXIES, CLIENTS, MACHINE))
 
 
 @dataclass
-class Report:
-    """The results of one run. They are filled in as it proceeds, so that an error loses none.
+class Trial:
+    """The results of one fault. They are filled in as the trial proceeds, so that an error loses none.
 
     Attributes:
-        connected_s: Seconds until all simulated hypervisors were connected.
-        phases: For each phase, the number of answered probes and their latency in seconds.
+        connections: How many client connections the failed broker had.
+        disconnections: How many the simulated services lost. Far more than *connections* shows harm to other brokers.
+        times: By kind of hypervisor, ``simulated`` or ``real``.
+        reconnected_s: Seconds until the simulated hypervisors had all their connections and consumers again.
+        rejoined_s: Seconds from the fault until the broker was back.
+        phases: ``steady``, ``failover`` and ``return``. The failover ends when all hypervisors have reconnected, and
+            its last slow call has been answered.
+        peak_memory: The most resident memory of any broker, in bytes.
         errors: Connection errors and their counts, most frequent first.
-        cpu: The CPU usage of the simulated services in cores.
-        lag: For each load generator, the most seconds by which a timer was late.
+    """
+
+    fault: FaultKind
+    node: str
+    clients: Clients
+    connections: int = 0
+    disconnections: int = 0
+    times: dict[str, Times] = field(default_factory=dict)
+    reconnected_s: float | None = None
+    rejoined_s: float | None = None
+    casts: Deliveries = field(default_factory=Deliveries)
+    fanouts: Deliveries = field(default_factory=Deliveries)
+    phases: dict[str, Phase] = field(default_factory=dict)
+    peak_memory: int = 0
+    errors: list[tuple[str, int]] = field(default_factory=list)
+
+    @property
+    def title(self) -> str:
+        return f"{self.fault} of {self.node}, {self.clients}"
+
+    @property
+    def failover_s(self) -> float | None:
+        """The failover time of the slower kind of hypervisor."""
+        return _worst(each.failover_s for each in self.times.values())
+
+    def summary(self) -> str:
+        return_s = _worst(each.return_s for each in self.times.values())
+        return f"{self.title}: failover time {_seconds(self.failover_s)}, return time {_seconds(return_s)}"
+
+
+@dataclass
+class Series:
+    """The trials with one kind of *clients*.
+
+    Attributes:
         problems: Why the cluster failed the test.
         unknown: Why the results, including *problems*, cannot be trusted.
     """
 
-    settings: Settings
+    clients: Clients
     oslo: Oslo
-    version: str = ""
-    connected_s: float | None = None
-    rounds: list[Round] = field(default_factory=list)
-    phases: list[tuple[str, int, Stats]] = field(default_factory=list)
-    brokers: list[Usage] = field(default_factory=list)
-    errors: list[tuple[str, int]] = field(default_factory=list)
-    cpu: float = 0.0
-    lag: dict[str, float] = field(default_factory=dict)
+    trials: list[Trial] = field(default_factory=list)
     problems: list[str] = field(default_factory=list)
     unknown: list[str] = field(default_factory=list)
 
+
+@dataclass
+class Report:
+    """The results of one run on RabbitMQ *version*."""
+
+    settings: Settings
+    version: str
+    tls: bool
+    series: list[Series] = field(default_factory=list)
+
+    @property
+    def trials(self) -> list[Trial]:
+        return [trial for series in self.series for trial in series.trials]
+
+    def problems(self) -> list[str]:
+        """Return why the cluster failed the test. What happens to stock clients is only shown, for comparison."""
+        return [problem for series in self.series if series.clients == Clients.OURS for problem in series.problems]
+
+    def unknown(self) -> list[str]:
+        return [reason for series in self.series for reason in series.unknown]
+
     def tables(self) -> list[Table]:
-        # The console would take brackets for markup.
-        rows = [[message.replace("[", "(").replace("]", ")"), str(count)] for message, count in self.errors]
-        errors = Table("Connection errors", ("error", "count"), rows[:_MAX_ERROR_ROWS])
-        tables = (
-            _summary_table(self),
-            _round_table(self),
-            _delivery_table(self),
-            _latency_table(self),
-            _broker_table(self),
-            errors,
-        )
-        return [table for table in tables if table.rows]
+        makers = (_summary_table, _error_table, _cpu_table, _delivery_table, _time_table, _ratio_table)
+        return [table for table in (make(self) for make in makers) if table.rows]
+
+
+def ratio(ours: float | None, stock: float | None) -> str:
+    """Say how many times as fast as with *stock* settings the failover was with *ours*."""
+    if ours is None or stock is None:
+        return "none"
+    if ours < _RESOLUTION:
+        return f"over {stock / _RESOLUTION:.1f}" if stock >= _RESOLUTION else "equal"
+    return f"{stock / ours:.1f}"
 
 
 def _summary_table(report: Report) -> Table:
     settings = report.settings
     rows = [
         ["hypervisors", f"{settings.simulated} simulated, {settings.real} real"],
-        ["RabbitMQ", report.version],
-        ["oslo.messaging", f"{report.oslo.version}, {settings.client_settings} settings"],
-        *([name, value] for name, value in report.oslo.options.items()),
-        ["all connected after", _seconds(report.connected_s)],
-        ["resolution of recovery times", _seconds(settings.interval)],
-        ["CPU of the simulated services", f"{100 * report.cpu:.0f} % of a core"],
-        *([f"worst lag of the {kind} services", _seconds(lag)] for kind, lag in report.lag.items()),
+        ["calls of the simulated ones", f"{settings.rate:g} a second"],
+        ["RabbitMQ", f"{report.version}, {'with' if report.tls else 'without'} TLS"],
     ]
-    return Table("AMQP scale test", ("metric", "value"), rows)
+    if ours := next((series.oslo for series in report.series if series.clients == Clients.OURS), None):
+        rows += [["oslo.messaging", str(ours.version)], *map(list, ours.options.items())]
+    return Table("AMQP scale test", ("setting", "value"), rows)
 
 
-def _round_table(report: Report) -> Table:
-    rows = [
-        [
-            result.title,
-            str(result.connections),
-            f"{each.answered} of {each.total} {kind}",
-            *map(_seconds, (each.median_s, each.all_s, each.later_gap_s, result.rejoined_s)),
-        ]
-        for result in report.rounds
-        for kind, each in result.recovery.items()
-    ]
-    headings = ("round", "connections hit", "answered", "half after", "all after", "longest later gap", "rejoined")
-    return Table("Recovery", headings, rows)
+def _error_table(report: Report) -> Table:
+    errors = [(trial.title, *error) for trial in report.trials for error in trial.errors[:_ERRORS_PER_TRIAL]]
+    errors += [(series.clients, problem, 1) for series in report.series for problem in series.problems]
+    # The console would take brackets for markup.
+    rows = [[title, message.replace("[", "(").replace("]", ")"), str(count)] for title, message, count in errors]
+    return Table("Errors", ("trial", "error", "count"), rows)
+
+
+def _cpu_table(report: Report) -> Table:
+    rows = []
+    for trial in report.trials:
+        for name, phase in trial.phases.items():
+            survivors = phase.survivors(trial.node)
+            parts = [survivors, *(phase.cpu.get(consumer, 0.0) for consumer in (trial.node, PROXIES, CLIENTS))]
+            rest = phase.cpu.get(MACHINE, 0.0) - sum(parts)
+            seconds = (f"{each:.1f}" for each in (phase.seconds, *parts, rest))
+            rows.append([trial.title, name, *seconds, f"{survivors / report.settings.hypervisors:.4f}"])
+    headings = ("trial", "phase", "length", "survivors", "failed broker", "proxies", "clients", "rest")
+    return Table("CPU seconds", (*headings, "survivors, per hypervisor"), rows)
 
 
 def _delivery_table(report: Report) -> Table:
     rows = [
         [
-            result.title,
-            _seconds(result.reconnected_s),
-            *map(str, (result.casts, result.fanouts, result.cancelled)),
-            "unknown" if result.unreached is None else str(result.unreached),
+            trial.title,
+            *map(str, (trial.connections, trial.disconnections)),
+            *map(_seconds, (trial.reconnected_s, trial.rejoined_s)),
+            *map(str, (trial.casts, trial.fanouts)),
+            f"{trial.peak_memory / MIB:.0f} MiB",
         ]
-        for result in report.rounds
+        for trial in report.trials
+        if trial.times
     ]
-    headings = ("round", "reconnected after", "casts lost", "fanouts lost", "cancelled", "unreached")
-    return Table("Consumers and messages", headings, rows)
+    headings = ("trial", "connections hit", "lost", "reconnected", "rejoined", "casts lost", "fanouts lost", "memory")
+    return Table("Connections and messages", headings, rows)
 
 
-def _latency_table(report: Report) -> Table:
+def _time_table(report: Report) -> Table:
     rows = [
-        [phase, str(count), *(f"{1000 * seconds:.0f}" for seconds in (stats.median, stats.p99, stats.max))]
-        for phase, count, stats in report.phases
+        [trial.title, kind, *map(_seconds, (each.failover_s, each.longest_s, each.return_s, each.longest_in_return_s))]
+        for trial in report.trials
+        for kind, each in trial.times.items()
     ]
-    return Table("Probes", ("phase", "answered", "median (ms)", "p99 (ms)", "max (ms)"), rows)
+    headings = ("trial", "hypervisors", "failover time", "longest call", "return time", "longest call in the return")
+    return Table("Calls", headings, rows)
 
 
-def _broker_table(report: Report) -> Table:
-    rows = [
-        [
-            usage.node,
-            f"{usage.phase}{' (restarted)' if usage.restarted else ''}",
-            f"{usage.seconds:.0f}",
-            f"{100 * usage.cpu:.0f}",
-            f"{usage.rss / MIB:.0f}",
-            f"{usage.peak_rss / MIB:.0f}",
-        ]
-        for usage in report.brokers
-    ]
-    return Table("Brokers", ("node", "phase", "seconds", "CPU (% of a core)", "RSS (MiB)", "peak RSS (MiB)"), rows)
+def _ratio_table(report: Report) -> Table:
+    rows = []
+    trials = {series.clients: series.trials for series in report.series}
+    for ours, stock in zip(trials.get(Clients.OURS, ()), trials.get(Clients.STOCK, ()), strict=False):
+        if ours.times and stock.times:
+            times = (ours.failover_s, stock.failover_s)
+            rows.append([ours.fault, *map(_seconds, times), ratio(*times)])
+    return Table("Failover time", ("fault", "ours", "stock", "stock / ours"), rows)
+
+
+def _worst(times: Iterable[float | None]) -> float | None:
+    known = list(times)
+    return None if None in known else max(filter(None, known), default=0.0)
 
 
 def _seconds(value: float | None) -> str:

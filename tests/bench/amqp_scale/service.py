@@ -14,20 +14,15 @@ from collections.abc import Callable, Coroutine, Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import Any
 
-from tests.bench.amqp_scale.connection import (
-    CANCELLED,
-    ChannelClosed,
-    Connection,
-    ConnectionLost,
-    ConnectTimeout,
-    Login,
-)
+from tests.bench.amqp_scale.connection import ChannelClosed, Connection, ConnectionLost, ConnectTimeout, Login
 from tests.bench.amqp_scale.counters import EventLog
 from tests.bench.amqp_scale.oslo import Exchange, Oslo, Queue, decode, encode
 from tests.bench.amqp_scale.settings import Settings
 
 POOL_SIZE = 30
 """oslo.messaging's ``rpc_conn_pool_size``."""
+_CALL_TIMEOUT = 60.0
+"""oslo.messaging's ``rpc_response_timeout``, after which a request expires."""
 _REPLY_RETRY_DELAY = 0.25
 _DECLARE_RETRY_DELAY = 1.0
 
@@ -104,8 +99,7 @@ class Link:
                 self.up.set()
                 self.up_since = time.monotonic()
                 await connection.closed.wait()
-                if connection.reason == CANCELLED:
-                    context.events.cancelled += 1
+                context.events.disconnections += 1
                 context.events.error(f"lost {self.node}: {connection.reason}")
             except ConnectionLost as error:
                 context.events.error(f"connecting to {self.node}: {error}")
@@ -151,7 +145,7 @@ class Conductor:
     def _on_request(self, body: bytes) -> None:
         context = self._context
         key = f"compute.hv{decode(body)['args']['number']}"
-        context.spawn(self.send(context.oslo.exchange, key, body, context.settings.interval))
+        context.spawn(self.send(context.oslo.exchange, key, body, _CALL_TIMEOUT))
 
 
 class Hypervisor:
@@ -169,20 +163,11 @@ class Hypervisor:
             self._sender,
         )
 
-    async def probe_forever(self) -> None:
-        """Probe once in each interval, whether or not answers arrive. The hypervisors take turns."""
-        settings = self._context.settings
-        turn = self._number / settings.simulated
-        while True:
-            await asyncio.sleep((turn * settings.interval - time.monotonic()) % settings.interval)
-            await self._probe(settings.interval)
-
-    async def _probe(self, timeout: float) -> None:
-        for link in self.links:
-            await link.up.wait()
-        arguments = {"number": self._number, "sent": time.monotonic()}
+    async def probe(self, due: float) -> None:
+        """Send the call that is *due* at that time, as soon as a connection allows it."""
+        arguments = {"number": self._number, "due": due}
         body = encode({"method": "probe", "args": arguments, "_reply_q": self._reply_queue.name})
-        await self._sender.publish(self._context.oslo.exchange, "conductor", body, timeout)
+        await self._sender.publish(self._context.oslo.exchange, "conductor", body, _CALL_TIMEOUT)
 
     def _on_request(self, body: bytes) -> None:
         request = decode(body)
@@ -201,5 +186,5 @@ class Hypervisor:
             await asyncio.sleep(_REPLY_RETRY_DELAY)
 
     def _on_reply(self, body: bytes) -> None:
-        sent = decode(body)["result"]["sent"]
-        self._context.events.answers[self._number].append((sent, time.monotonic()))
+        due = decode(body)["result"]["due"]
+        self._context.events.answers[self._number].setdefault(due, time.monotonic())

@@ -9,10 +9,18 @@ from quorate.lib.errors import Problem
 
 
 class FaultKind(StrEnum):
-    """What a round does to a broker."""
+    """What a trial does to a broker."""
 
-    KILL = "kill"
-    POWER_OFF = "power-off"
+    CRASH = "crash"
+    PLUG = "plug"
+    HANG = "hang"
+
+
+class Clients(StrEnum):
+    """The rendered options with the local proxy, or the defaults of oslo.messaging with direct connections."""
+
+    OURS = "ours"
+    STOCK = "stock"
 
 
 @dataclass(frozen=True)
@@ -20,21 +28,18 @@ class Settings:
     """Test parameters, as ``amqp-scale --help`` describes them. Times are in seconds. Invalid values raise Problem."""
 
     hypervisors: int = 1300
-    real: int = 0
-    client_settings: str = "rendered"
+    real: int = 30
+    faults: tuple[FaultKind, ...] = tuple(FaultKind)
+    clients: tuple[Clients, ...] = tuple(Clients)
     client_options: tuple[str, ...] = ()
-    replicas: int = 0
-    kill: str = ""
-    power_off: str = ""
-    rounds: int = 1
-    interval: float = 10.0
-    before: float = 60.0
+    rate: float = 10.0
+    before: float = 15.0
     recovery_timeout: float = 300.0
     concurrency: int = 32
     conductors: int = 6
 
     def __post_init__(self) -> None:
-        for name in ("hypervisors", "rounds", "interval", "recovery_timeout", "concurrency"):
+        for name in ("hypervisors", "rate", "before", "recovery_timeout", "concurrency"):
             if not (value := getattr(self, name)) > 0:
                 raise Problem(f"--{name.replace('_', '-')} must be greater than 0, not {value:g}")
         if not 0 <= self.real < self.hypervisors:
@@ -52,9 +57,3 @@ class Settings:
     def controllers(self) -> list[str]:
         """The host names of the conductors."""
         return [f"controller{number}" for number in range(self.conductors)]
-
-    @property
-    def faults(self) -> list[tuple[FaultKind, str]]:
-        """The fault and the node of each round."""
-        nodes = {FaultKind.KILL: self.kill, FaultKind.POWER_OFF: self.power_off}
-        return [(fault, node) for fault, node in nodes.items() if node] * self.rounds

@@ -1,73 +1,96 @@
-"""Sample the CPU and memory usage of each broker's Erlang VM."""
+"""Sample the CPU time of the brokers, the hypervisors' proxies and the clients.
+
+The samples come from this machine's /proc, which shows the containers' processes too. That costs the nodes nothing, and
+also works while a node hangs.
+"""
 
 from __future__ import annotations
 
-import itertools
-from collections.abc import Sequence
-from dataclasses import dataclass
+import bisect
+import os
+import time
+from collections import Counter
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+from pathlib import Path
 
-from quorate.lab.cluster.under_test import ClusterUnderTest
-from quorate.lib.errors import Failed
-from tests.bench import processes
+from quorate.lab.docker import engine
+from quorate.lab.docker.lab import Lab
+from tests.bench.amqp_scale.brokers import VHOST
 
-_SAMPLE_TIMEOUT = 10.0
-
-
-@dataclass(frozen=True)
-class Sample:
-    """A broker's cumulative CPU seconds and resident memory in bytes at time *at*."""
-
-    node: str
-    at: float
-    pid: int
-    cpu: float
-    rss: int
-
-
-@dataclass(frozen=True)
-class Usage:
-    """A broker's usage during one phase: mean CPU in cores, and final and peak resident memory in bytes."""
-
-    node: str
-    phase: str
-    seconds: float
-    cpu: float
-    rss: int
-    peak_rss: int
-    restarted: bool
+PROXIES = "proxies"
+CLIENTS = "clients"
+MACHINE = "machine"
+"""The consumer that stands for all CPU time of the machine. A broker has the name of its node."""
+_PROC = Path("/proc")
+_TICKS = os.sysconf("SC_CLK_TCK")
+_PAGE = os.sysconf("SC_PAGE_SIZE")
 
 
-def sample(lab: ClusterUnderTest, node: str, at: float) -> Sample | None:
-    """Sample the broker on *node*. Return None if it is not running or the node does not respond."""
-    try:
-        running = processes.sample(lab, node, _SAMPLE_TIMEOUT).processes
-    except Failed:
-        return None
-    # rabbitmqctl also runs as beam.smp. The broker is the largest such process.
-    erlang_vms = [process for process in running if process.command == "beam.smp"]
-    broker = max(erlang_vms, key=lambda process: process.rss, default=None)
-    return Sample(node=node, at=at, pid=broker.pid, cpu=broker.own, rss=broker.rss) if broker else None
+class Meter:
+    """The CPU seconds of each consumer over time.
 
+    Attributes:
+        peak_memory: The most resident memory of any broker, in bytes.
+        brokers: For each node, the process id of its latest broker.
+    """
 
-def usage(phase: str, samples: Sequence[Sample]) -> tuple[Usage, ...]:
-    """Compute each node's usage from the chronologically ordered *samples* of one phase."""
-    usages = []
-    for node in dict.fromkeys(entry.node for entry in samples):
-        series = [entry for entry in samples if entry.node == node]
-        seconds = series[-1].at - series[0].at
-        # A new PID means that the broker restarted, so its CPU counter began again at 0.
-        used = 0.0
-        for earlier, later in itertools.pairwise(series):
-            used += later.cpu - (earlier.cpu if later.pid == earlier.pid else 0.0)
-        usages.append(
-            Usage(
-                node=node,
-                phase=phase,
-                seconds=seconds,
-                cpu=used / seconds if seconds > 0 else 0.0,
-                rss=series[-1].rss,
-                peak_rss=max(entry.rss for entry in series),
-                restarted=series[-1].pid != series[0].pid,
-            )
-        )
-    return tuple(usages)
+    def __init__(self, nodes: Mapping[str, str], own_containers: Collection[str]) -> None:
+        """*nodes* has the node of each container id. The clients and proxies run here or in *own_containers*."""
+        self.peak_memory = 0
+        self.brokers = dict.fromkeys(nodes.values(), 0)
+        self._nodes = nodes
+        self._own_containers = own_containers
+        self._consumers: dict[tuple[int, str], str] = {}
+        self._seconds: dict[tuple[int, str], float] = {}
+        self._samples: list[tuple[float, Counter[str]]] = []
+
+    @classmethod
+    def of(cls, lab: Lab) -> Meter:
+        """Return the meter for *lab*. The containers of the clients and the proxies must be running."""
+        labels = [f"{engine.LAB_LABEL}={lab.name}", f"{engine.ROLE_LABEL}={VHOST}"]
+        own = [container.id for container in lab.client.containers.list(filters={"label": labels})]
+        return cls({lab.container(node).id: node for node in lab.nodes}, own)
+
+    def sample(self) -> None:
+        for name in filter(str.isdigit, os.listdir(_PROC)):
+            with suppress(FileNotFoundError, ProcessLookupError):
+                self._read(int(name))
+        totals: Counter[str] = Counter()
+        for process, seconds in self._seconds.items():
+            totals[self._consumers[process]] += seconds  # type: ignore[assignment]
+        user, nice, system, _, _, hard, soft = map(int, (_PROC / "stat").read_text().split()[1:8])
+        totals[MACHINE] = (user + nice + system + hard + soft) / _TICKS  # type: ignore[assignment]
+        self._samples.append((time.monotonic(), totals))
+
+    def between(self, since: float, until: float) -> tuple[float, dict[str, float]]:
+        """Return the length of the shortest sampled period that covers this one, and each consumer's CPU seconds."""
+        times = [at for at, _ in self._samples]
+        first = max(0, bisect.bisect_right(times, since) - 1)
+        last = min(len(times) - 1, bisect.bisect_left(times, until))
+        return times[last] - times[first], dict(self._samples[last][1] - self._samples[first][1])
+
+    def _read(self, pid: int) -> None:
+        head, _, tail = (_PROC / str(pid) / "stat").read_text().rpartition(")")
+        command, fields = head.partition("(")[2], tail.split()
+        if command not in ("beam.smp", "haproxy", "python3") and pid != os.getpid():
+            return
+        process = (pid, fields[19])  # The start time tells a reused id apart.
+        if process not in self._consumers:
+            self._consumers[process] = self._consumer(pid, command)
+        if consumer := self._consumers[process]:
+            self._seconds[process] = (int(fields[11]) + int(fields[12])) / _TICKS
+            if consumer in self.brokers:
+                self.brokers[consumer] = pid
+                self.peak_memory = max(self.peak_memory, int(fields[21]) * _PAGE)
+
+    def _consumer(self, pid: int, command: str) -> str:
+        if pid == os.getpid():
+            return CLIENTS
+        groups = (_PROC / str(pid) / "cgroup").read_text()
+        if any(container in groups for container in self._own_containers):
+            return PROXIES if command == "haproxy" else CLIENTS
+        # rabbitmqctl is beam.smp too, but does not boot RabbitMQ.
+        if command == "beam.smp" and b"\0rabbit\0boot\0" in (_PROC / str(pid) / "cmdline").read_bytes():
+            return next((node for container, node in self._nodes.items() if container in groups), "")
+        return ""

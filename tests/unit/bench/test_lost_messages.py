@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Iterator
 from contextlib import contextmanager
-from functools import partial
+from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
 
@@ -15,9 +16,8 @@ from quorate.lab import paths
 from quorate.lab.faults.power import PowerFault
 from quorate.lab.layout import read_topology
 from quorate.lib.system.host import Result
-from tests.bench.amqp_scale import run, usage
-from tests.bench.amqp_scale.connection import Login
-from tests.bench.amqp_scale.settings import Settings
+from tests.bench.amqp_scale import brokers, calls, run, series, usage
+from tests.bench.amqp_scale.settings import Clients, FaultKind, Settings
 from tests.support.brokers import Brokers
 from tests.support.fake_broker import Broker
 
@@ -25,18 +25,18 @@ ADDRESSES = {"n1": "127.0.0.1", "n2": "127.0.0.2", "n3": "127.0.0.3"}
 WAIT_TIMEOUT = 60.0
 SETTINGS = Settings(
     hypervisors=4,
+    real=0,
     conductors=2,
-    interval=0.1,
+    faults=(FaultKind.PLUG,),
+    clients=(Clients.STOCK,),
     before=0.1,
     recovery_timeout=WAIT_TIMEOUT,
-    client_settings="stock",
-    power_off="n3",
 )
 
 
 @pytest.fixture
 def lab(monkeypatch: pytest.MonkeyPatch) -> Any:
-    """Return a fake lab. Its *broker* runs in this process, and keeps running when a node is powered off."""
+    """Return a fake lab. Its *broker* runs in this process, and only closes its connections when a node is powered off."""
     policy = {"name": "ha", "pattern": "^x", "definition": "{}", "apply-to": "queues", "priority": -1}
     broker = Broker()
     off: set[str] = set()
@@ -44,6 +44,8 @@ def lab(monkeypatch: pytest.MonkeyPatch) -> Any:
     @contextmanager
     def power_fault(fault: PowerFault, lab: Any, rng: object) -> Iterator[None]:
         off.add(fault.name)
+        for peer in list(broker.peers):
+            peer.writer.get_extra_info("socket").shutdown(socket.SHUT_RDWR)
         try:
             yield
         finally:
@@ -65,21 +67,24 @@ def lab(monkeypatch: pytest.MonkeyPatch) -> Any:
         broker=broker,
     )
 
-    class FakeBrokerRun(run._Run):
+    class FakeBrokerRunner(series.SeriesRunner):
         async def _execute(self) -> None:
             await broker.start(*ADDRESSES.values())
-            monkeypatch.setattr(run, "Login", partial(Login, port=broker.port))
+            self._login = replace(self._login, port=broker.port)
             try:
                 await super()._execute()
             finally:
                 broker.stop()
 
-    monkeypatch.setattr(usage, "sample", lambda lab, node, at: usage.Sample(node, at, 1, at / 10, 1 << 20))
-    monkeypatch.setattr(run.health, "health_problems", lambda lab: ())
-    monkeypatch.setattr(run, "_Run", FakeBrokerRun)
-    monkeypatch.setattr(run, "_FLEET_POLL_INTERVAL", 0.02)
-    monkeypatch.setattr(run, "_PROGRESS_INTERVAL", 0.1)
-    monkeypatch.setattr(run, "_TOLERATED_LAG", WAIT_TIMEOUT)
+    monkeypatch.setattr(usage.Meter, "of", lambda lab: usage.Meter({}, ()))
+    monkeypatch.setattr(brokers, "await_recovery", lambda lab, timeout: None)
+    monkeypatch.setattr(brokers, "decisions", lambda lab, node: [])
+    monkeypatch.setattr(brokers, "port", lambda lab: broker.port)
+    monkeypatch.setattr(run, "SeriesRunner", FakeBrokerRunner)
+    for module in (calls, series):
+        monkeypatch.setattr(module, "DEADLINE", 0.5)
+    for name in ("_POLL_INTERVAL", "_QUIET"):
+        monkeypatch.setattr(series, name, 0.1)
     monkeypatch.setattr(PowerFault, "inject", power_fault)
     return lab
 
@@ -93,10 +98,10 @@ def test_lost_cast_fails_the_run(lab: Any) -> None:
         return bool(route(exchange, key, properties, body))
 
     lab.broker.route = drop_casts
-    with run.measured(lab, SETTINGS, Progress()) as report:
-        (result,) = report.rounds
+    report = run.measure(lab, SETTINGS, Progress())
+    (result,) = report.trials
     assert result.casts.confirmed > 0
     assert result.casts.lost == result.casts.confirmed
     assert result.fanouts.confirmed > 0
     assert result.fanouts.lost == 0
-    assert "confirmed casts did not arrive" in report.problems[0]
+    assert "confirmed casts did not arrive" in report.series[0].problems[0]
