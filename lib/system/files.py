@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 CHUNK_SIZE = 64 * 1024
 MAX_FILE_SIZE = 4 * 1024 * 1024
-# For root's own files and /proc/net/tcp, which grow with the installation.
+# For root's own files, which grow with the installation.
 MAX_LARGE_FILE_SIZE = 256 * 1024 * 1024
 MAX_ENTRIES = 500_000
 MAX_DEPTH = 16

@@ -109,7 +109,7 @@ def test_rabbitmq_forms_a_cluster(systemd_sandbox: Sandbox, addresses: tuple[str
     assert listen_addresses(second, 4369) - {"127.0.0.1", "::1"} == {addresses[1]}
     outcome = pair.agent(0, "rabbitmq", "monitor", depth=20, credentials_file="/root/amqp", check_timeout=30)
     assert outcome.rc == SUCCESS, outcome.output
-    # The status is cached only if the link to the peer was found in /proc/net.
+    # The status is cached only if the link to the peer was found.
     first.sh("test -s /run/quorate/rabbitmq.status-cache")
     first.sh("rabbitmqctl stop_app")
     assert pair.agent(0, "rabbitmq", "monitor", CRM_meta_interval=10000).rc == DEGRADED

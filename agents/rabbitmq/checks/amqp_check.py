@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from pika import spec
 
 from quorate.agents.rabbitmq.checks.route_record import RouteRecord
-from quorate.agents.rabbitmq.checks.status_cache import links_among
+from quorate.agents.rabbitmq.checks.status_cache import linked_peers, links_among
 from quorate.agents.rabbitmq.client_wait import count_clients
 from quorate.agents.rabbitmq.server.broker import Broker
 from quorate.agents.rabbitmq.server.cluster_status import MIRRORING_REMOVED_IN, PROBE_PREFIX
@@ -109,7 +109,7 @@ class BrokerReadiness:
             connections = broker.host.tcp_connections()
             links = links_among(connections, broker.params.number("distribution_port"), broker.other_peers().values())
             self._links = set(links)
-            connected = {link.split()[1].rpartition(":")[0] for link in links}
+            connected = linked_peers(links)
             self._gauges.update(rabbitmq_members=len(broker.peers()), rabbitmq_connected_members=1 + len(connected))
             self._gauges["rabbitmq_connections"] = count_clients(broker, connections)
             self._count_at = now + COUNT_INTERVAL

@@ -78,7 +78,7 @@ class StatusCache:
 
     def _save(self) -> None:
         running = self.status.get("running_nodes")
-        addresses = {link.split()[1].partition(":")[0] for link in self._links}
+        addresses = linked_peers(self._links)
         # The links must match the running peers. We would not notice the loss of a link that we cannot see, and a
         # connected peer that is starting or stopping changes the status without changing any link.
         if not addresses or not isinstance(running, list) or len(addresses) != len(running) - 1:
@@ -100,6 +100,11 @@ class StatusCache:
 def read_links(host: Host, port: int, addresses: Collection[str]) -> list[str]:
     """Return the established connections with the IP *addresses* that have the distribution *port* at either end."""
     return links_among(host.tcp_connections(), port, addresses)
+
+
+def linked_peers(links: Collection[str]) -> set[str]:
+    """Return the addresses at the remote ends of *links*."""
+    return {link.split()[1].rpartition(":")[0] for link in links}
 
 
 def links_among(connections: Collection[Connection], port: int, addresses: Collection[str]) -> list[str]:

@@ -48,20 +48,22 @@ with_turns(Form) -> Form.
 
 % The caller is a server of RabbitMQ, so another process receives the messages of the monitors.
 add_in_turn(Queues) ->
-  {_, Done} = spawn_monitor(fun() -> add(Queues, ?JOINS) end),
+  {_, Done} = spawn_monitor(fun() -> add(Queues, 0) end),
   receive
     {'DOWN', Done, _, _, normal} -> ok;
     {'DOWN', Done, _, _, Reason} -> exit(Reason)
   end.
 
 add([], _) -> ok;
-add(Queues, 0) ->
+add(Queues, Running) when Running < ?JOINS -> add_next(Queues, Running);
+add(Queues, Running) ->
   receive
-    {'DOWN', _, _, _, normal} -> add(Queues, 1);
+    {'DOWN', _, _, _, normal} -> add(Queues, Running - 1);
     {'DOWN', _, _, _, Reason} -> exit(Reason)
-  after ?PATIENCE -> add(Queues, 1)
-  end;
-add([Queue | Others], Free) ->
-  % As in RabbitMQ's own loop, a mirror that exits does not fail the boot, but any other error does.
+  after ?PATIENCE -> add_next(Queues, Running)
+  end.
+
+% As in RabbitMQ's own loop, a mirror that exits does not fail the boot, but any other error does.
+add_next([Queue | Others], Running) ->
   spawn_monitor(fun() -> try rabbit_mirror_queue_misc:add_mirrors(Queue, [node()], sync) catch exit:_ -> ok end end),
-  add(Others, Free - 1).
+  add(Others, Running + 1).

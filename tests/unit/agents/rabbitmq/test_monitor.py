@@ -17,7 +17,7 @@ from quorate.admin.node.status.observation import Check
 from quorate.agents.capacity import Kind, Reading, measure
 from quorate.agents.rabbitmq.agent import RabbitMQ
 from quorate.agents.rabbitmq.checks import tls_check
-from quorate.agents.rabbitmq.checks.status_cache import links_among
+from quorate.agents.rabbitmq.checks.status_cache import linked_peers, links_among
 from quorate.agents.rabbitmq.state import DATA, RUN
 from quorate.lib.probes.amqp import Blocked, Closed, Login
 from quorate.lib.probes.tcp import HealthCheckError
@@ -411,6 +411,12 @@ def test_unwritable_or_corrupt_cache_is_ignored(
     if not disk_full:
         monitor.node.host.files.put("/run/quorate/rabbitmq.status-cache", "{")
     assert monitor() == STATUS
+
+
+def test_two_peers_with_ipv6_addresses_are_told_apart() -> None:
+    peers = ["fd00::2", "fd00::3"]
+    links = links_among([Connection(("fd00::1", 25672), (peer, 41000)) for peer in peers], 25672, peers)
+    assert len(linked_peers(links)) == 2
 
 
 def test_links_are_the_connections_with_the_peers_distribution_ports() -> None:
