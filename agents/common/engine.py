@@ -78,6 +78,8 @@ class Engine:
         client_ports: The TCP ports of its clients.
         serves_hypervisors: Some of those clients come through proxies that no sentinel steers.
         client_service: The service through which the clients use this one, if they do not connect to it themselves.
+        longest_catch_up: The most seconds for which the member may still be late after a long task, if that is more
+            than a moment.
     """
 
     nodes: tuple[str, ...]
@@ -85,6 +87,7 @@ class Engine:
     client_ports: tuple[int, ...] = ()
     serves_hypervisors: bool = False
     client_service: str = ""
+    longest_catch_up: float = 0.0
 
     def probes(self, peer: Peer) -> Mapping[Request, Probe]:
         """Return the probes of *peer*. This does no I/O."""

@@ -55,6 +55,8 @@ class BrokerEngine(Engine):
             replication_ports=(number("distribution_port"), EPMD_PORT),
             client_ports=tuple(filter(None, (number("port"), number("tls_port")))),
             serves_hypervisors=True,
+            # After a broker has restored thousands of replicas, its first test message can take ten seconds.
+            longest_catch_up=30.0,
         )
         self._broker = broker
         self._gauges = gauges

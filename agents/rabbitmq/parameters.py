@@ -10,7 +10,7 @@ from quorate.agents.common.parameters import CERTIFICATE_DAYS, READINESS_TIMEOUT
 from quorate.lib.ocf.declare import Parameter
 
 UNSET = "unset"
-# Seconds. The longest boot with the queues of 1300 hypervisors took 213 s (docs/results/scale.md).
+# Seconds. A boot with the queues of 1300 hypervisors has taken up to 213 s on two cores.
 BACKGROUND_BOOT_TIMEOUT = 900
 
 PARAMETERS = (

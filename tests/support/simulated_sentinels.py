@@ -19,7 +19,7 @@ from quorate.agents.sentinel.decide.reports import (
     Situation,
     Target,
 )
-from quorate.agents.sentinel.decide.rule import Window, tolerances
+from quorate.agents.sentinel.decide.rule import Window, tolerances, tolerated
 
 TICK = 0.25
 QUICK = 0.005
@@ -118,7 +118,9 @@ class Site:
         self.now += TICK
         for node, sample in delays.items():
             sentinel = self.sentinels[node]
-            lateness = sentinel.window.add(self.now, (elapsed or {}).get(node, TICK), sample, sentinel.tolerances)
+            lateness = sentinel.window.add(
+                self.now, (elapsed or {}).get(node, TICK), tolerated(sample, sentinel.tolerances)
+            )
             sentinel.own = replace(sentinel.own, lateness=lateness)
             self._send(node)
         evicted = set()

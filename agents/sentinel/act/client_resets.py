@@ -1,6 +1,6 @@
 """Make the kernel of a withdrawn node reset its remote clients, even if no process runs there.
 
-No sentinel controls the HAProxy on a hypervisor, and that proxy's own checks need ten seconds for a node that hangs. So
+No sentinel controls the HAProxy on a hypervisor, and that proxy's own checks need half a minute for a hung node. So
 each sentinel loads nftables rules in advance, and a peer triggers them with a UDP datagram that has a secret. For
 LIFETIME, the kernel then resets every connection to the withdrawn service's ports that does not come from a controller.
 A hypervisor's proxy gets its reset with the next keepalive, within two seconds.

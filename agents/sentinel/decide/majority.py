@@ -11,6 +11,8 @@ A sentinel votes to cut off a member if all of these conditions hold:
    2.75 s (CUT_OFF_AFTER) of the last 8 s (WINDOW), and still are. A request counts as late after 0.2 s (LATE), and only
    if it takes at least 4 times (CONTRAST) as long as the same request to another node. A member that hangs is thus
    withdrawn after about 1.5 s, and cut off after about 3 s. The parameter ``time_scale`` multiplies these times.
+   A broker with hundreds of clients is late only after up to 4 s (LATE_PER_CLIENT), and both steps follow that much
+   later.
    The member's own sentinel can supply the evidence too: its readiness check or its requests to the peers are late
    for as long, unlike those of the other nodes. A member that reports a defect which needs a restart qualifies at once.
 2. The member does harm. On every other member, the readiness check or a request to the member's queue has been late for

@@ -61,16 +61,11 @@ class Window:
         self._scale = scale
         self._samples: deque[_LateSample] = deque()
 
-    def add(
-        self, now: float, elapsed: float, delays: Mapping[Target, float], tolerances: Mapping[str, float] | None = None
-    ) -> dict[Target, Lateness]:
+    def add(self, now: float, elapsed: float, delays: Mapping[Target, float]) -> dict[Target, Lateness]:
         """Add a sample with each target's delay, which covers the last *elapsed* seconds.
 
-        The delays of the services in *tolerances* are divided by those factors. Returns the lateness of each target in
-        *delays*.
+        Returns the lateness of each target in *delays*.
         """
-        if tolerances:
-            delays = {target: delay / tolerances.get(target.service, 1) for target, delay in delays.items()}
         now /= self._scale
         if late := [target for target, delay in delays.items() if delay >= LATE * self._scale]:
             alone = [target for target in late if delays[target] >= CONTRAST * self._normal_delay(delays, target)]
@@ -153,6 +148,11 @@ def tolerances(situation: Situation) -> dict[str, float]:
     for report in (*situation.reports.values(), *situation.silent.values()):
         clients.update({service: member.clients for service, member in report.members.items()})
     return {service: max(LATE, min(LATE_PER_CLIENT * count, LONGEST_LATE)) / LATE for service, count in clients.items()}
+
+
+def tolerated(delays: Mapping[Target, float], factors: Mapping[str, float]) -> dict[Target, float]:
+    """Return the *delays* as the rule counts them, given the *factors* from :func:`tolerances`."""
+    return {target: delay / factors.get(target.service, 1) for target, delay in delays.items()}
 
 
 def waiting_time(situation: Situation, observer: str, service: str, suspect: str = "") -> float:

@@ -19,12 +19,10 @@ CONFIRMATION_LIFETIME = 4.0
 """Seconds for which a confirmation is valid, counted from the start of the query."""
 CONFIRMATION_INTERVAL = 0.9
 KILL_TIMEOUT = 10.0
+PEAK_LIFETIME = 300.0
+"""Seconds for which a member still reports clients that have left, because it is busiest just after they have."""
 CATCH_UP_SHARE = 0.5
-LONGEST_CATCH_UP = 30.0
-"""A task excuses the member afterwards for this share of its length, between CUT_OFF_AFTER and this many seconds.
-
-After a broker has restored thousands of replicas, its first test message can take ten seconds.
-"""
+"""After a task, a member is excused for this share of the task's length, up to its engine's limit."""
 
 
 class LocalMember:
@@ -43,6 +41,7 @@ class LocalMember:
         self._since = time.monotonic()
         self._tasks = Tasks(agent.log)
         self._test_queue = ""
+        self._most_clients, self._most_clients_at = 0, NEVER
         self._confirmation: tuple[float, Confirmation | None] = (NEVER, None)
         self._confirm_at = NEVER
         self._task = ""
@@ -64,13 +63,16 @@ class LocalMember:
         """Return the member's report for the peers at the time *now*."""
         if self.engine is None:
             return None
+        clients = self.engine.clients()
+        if clients >= self._most_clients or now - self._most_clients_at > PEAK_LIFETIME:
+            self._most_clients, self._most_clients_at = clients, now
         asked_at, confirmation = self._confirmation
         return Member(
             nodes=self.engine.nodes,
             since=self._since,
             client_service=self.engine.client_service,
             test_queue=self._test_queue,
-            clients=self.engine.clients(),
+            clients=self._most_clients,
             confirmation=confirmation if now - asked_at <= CONFIRMATION_LIFETIME else None,
         )
 
@@ -99,8 +101,9 @@ class LocalMember:
 
     def _with_last_task(self, confirmation: Confirmation, now: float) -> Confirmation:
         """Keep reporting a task that has just ended, because the member needs time to catch up with its peers."""
+        assert self.engine
         length = self._task_seen_at - self._task_began_at if self._task_seen_at > NEVER else 0.0
-        catch_up = max(CUT_OFF_AFTER, min(CATCH_UP_SHARE * length, LONGEST_CATCH_UP))
+        catch_up = max(CUT_OFF_AFTER, min(CATCH_UP_SHARE * length, self.engine.longest_catch_up))
         had_task = now - self._task_seen_at <= max(2 * CONFIRMATION_LIFETIME, catch_up)
         if confirmation.task:
             if not had_task:

@@ -11,7 +11,7 @@ from typing import Any
 from quorate.agents.common.engine import Engine, Request
 from quorate.agents.sentinel.background import Tasks
 from quorate.agents.sentinel.decide.reports import NEVER, Lateness, Target
-from quorate.agents.sentinel.decide.rule import LATE, Window
+from quorate.agents.sentinel.decide.rule import LATE, Window, tolerated
 from quorate.agents.sentinel.observe.probes import INTERVAL, Probes
 from quorate.agents.sentinel.observe.retransmissions import Retransmissions
 from quorate.agents.sentinel.pacemaker import Cluster
@@ -52,7 +52,7 @@ class Sampler:
             engines: The engines of the local members, by service.
             addresses: The IP address of each peer.
             further: The delays that no probe measures.
-            tolerances: See :meth:`.Window.add`.
+            tolerances: The result of :func:`.rule.tolerances`.
         """
         elapsed = now - self._sampled_at
         self._sampled_at = now
@@ -68,19 +68,20 @@ class Sampler:
             # A busy host retransmits all the time, and listing its sockets for every sample would add to its load.
             interval = 0.0 if self._retransmissions.lossy else 1.5 * INTERVAL
             self._tasks.start("count the retransmissions", measure, interval=interval)
-        delays = {**further, **self.probes.delays(now, self._counts_from)}
+        delays = tolerated({**further, **self.probes.delays(now, self._counts_from)}, tolerances)
         for service, engine in engines.items():
             for node in addresses.keys() & engine.nodes if engine.replication_ports else ():
                 link = Target(node, service, Request.REPLICATION)
                 delays[link] = math.inf if link in self._retransmissions.lossy else 0.0
         self._recorded.append((now, elapsed, delays))
-        return self._window.add(now, elapsed, delays, tolerances)
+        return self._window.add(now, elapsed, delays)
 
     def recording(self) -> dict[str, Any]:
         """Return the recent samples as JSON data, from which the rule can be run again.
 
         ``targets`` has the fields of each target. Each of the ``samples`` has its time, the seconds that it stands for,
-        and each target's delay in milliseconds. That is null if it is unknown, and 9999 for a failure.
+        and each target's delay in milliseconds, divided by its service's tolerance. That is null if it is unknown, and
+        9999 for a failure.
         """
         recorded = list(self._recorded)
         targets = sorted({target for _, _, delays in recorded for target in delays})

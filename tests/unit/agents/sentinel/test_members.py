@@ -10,13 +10,13 @@ from tests.support.calling import RecordingLog
 from tests.support.fake_host import FakeClock
 
 
-@pytest.mark.parametrize(("seconds", "excused"), [(1, 3), (21, 10), (300, 30)])
-def test_a_task_excuses_the_member_until_it_has_had_time_to_catch_up(monkeypatch, seconds, excused):
+@pytest.mark.parametrize(("limit", "seconds", "excused"), [(30, 1, 3), (30, 21, 10), (30, 300, 30), (0, 300, 3)])
+def test_a_task_excuses_the_member_until_it_has_had_time_to_catch_up(monkeypatch, limit, seconds, excused):
     clock = FakeClock()
     monkeypatch.setattr(members, "time", clock)
     answers = ["", *["is booting"] * seconds, *[""] * (excused + 1)]
     tasks = iter(answers)
-    engine = Engine(nodes=("n1",))
+    engine = Engine(nodes=("n1",), longest_catch_up=limit)
     engine.confirm = lambda deadline: Confirmation(is_current=True, task=next(tasks))
     agent = SimpleNamespace(log=RecordingLog(), engine=lambda: engine)
     reported = []
@@ -26,3 +26,12 @@ def test_a_task_excuses_the_member_until_it_has_had_time_to_catch_up(monkeypatch
         member._confirm()
         clock.sleep(1)
     assert reported == ["", *["is booting"] * (seconds + excused), ""]
+
+
+def test_clients_that_have_just_left_still_count():
+    counts = iter([1300, 0, 0, 0, 7])
+    engine = Engine(nodes=("n1",))
+    engine.clients = lambda: next(counts)
+    member = members.LocalMember(SimpleNamespace(log=RecordingLog(), engine=lambda: engine), lambda: None)
+    member.refresh()
+    assert [member.report(now).clients for now in (0, 1, 300, 301, 302)] == [1300, 1300, 1300, 0, 7]
