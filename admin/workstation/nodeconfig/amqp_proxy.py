@@ -23,8 +23,8 @@ _CHECK_INTERVAL = 5
 _CHECK_INTERVAL_WITH_SENTINELS = 30
 """Seconds between a hypervisor's checks of one broker.
 
-The sentinels make a withdrawn node reset its hypervisors' connections at once. The checks then only back that up, and
-a thousand hypervisors need not open 600 connections a second for them.
+A node that the majority of the sentinels withdraws resets its hypervisors' connections at once. The checks then only
+back that up, and a thousand hypervisors need not open 600 connections a second for them.
 """
 
 
@@ -51,10 +51,10 @@ def brokers(site: Site) -> Brokers:
 
 
 def has_sentinels(site: Site) -> bool:
-    """Return whether sentinels watch the brokers of *site*, and so make the hypervisors leave a hung one."""
+    """Return whether sentinels make the hypervisors leave a hung broker. Their rule compares at least three brokers."""
     sentinel = site.services.get("sentinel")
-    is_everywhere = sentinel is not None and site.services["rabbitmq"].hosts.keys() <= sentinel.hosts.keys()
-    return site.manages_brokers and is_everywhere
+    hosts = site.services["rabbitmq"].hosts.keys()
+    return site.manages_brokers and sentinel is not None and len(hosts) >= 3 and hosts <= sentinel.hosts.keys()
 
 
 def servers_for(site: Site, client: Host | None) -> list[str]:

@@ -250,7 +250,7 @@ def _sections(site: Site, host: Host, services: list[Deployed], secrets: Secrets
         # Links in responses must have the scheme that the client used, not the one that HAProxy used.
         sections["oslo_middleware"]["enable_proxy_headers_parsing"] = "true"
     if any(service.agent.uses_broker for service in services):
-        _merge(sections, _messaging_sections(site, host, secrets))
+        _merge(sections, messaging_sections(site, host, secrets))
         sections["DEFAULT"]["my_ip"] = host.address
     if project == "keystone":
         sections.update(_keystone_sections(site, secrets))
@@ -382,7 +382,8 @@ def _warn_about_missing_alias(site: Site, service: Deployed) -> None:
         )
 
 
-def _messaging_sections(site: Site, client: Host | None, secrets: Secrets) -> Sections:
+def messaging_sections(site: Site, client: Host | None, secrets: Secrets) -> Sections:
+    """Return the oslo.messaging options of the services on *client* by section. None stands for a hypervisor."""
     broker = site.services.get("rabbitmq")
     if broker is None:
         return {}
@@ -424,7 +425,7 @@ def hypervisor_messaging(site: Site, secrets: Secrets) -> Sections:
 
     They need the proxy from :func:`.amqp_proxy.hypervisor_files`, if that yields one. Raises Problem for a bad secret.
     """
-    sections = _messaging_sections(site, None, secrets)
+    sections = messaging_sections(site, None, secrets)
     if rabbitmq.uses_quorum_queues(site, secrets):
         # Each daemon of a hypervisor is a program of its own, so the default processname is unique there.
         sections["oslo_messaging_rabbit"]["use_queue_manager"] = "true"
