@@ -250,7 +250,8 @@ def bench_amqp_scale(session: Session, hypervisors: int, real: int | None, **opt
     """Measure how the RPC calls of many hypervisors survive the failure of one broker.
 
     The faults are tried in turn, first with our clients and then with stock ones. Each hits the broker with the most
-    connections, and is held until the calls are good again. The next one waits until that broker has rejoined.
+    connections, and is held until the calls are good again. The next one waits until that broker has rejoined. With
+    1300 hypervisors, a run takes 40 minutes, and a small machine needs the lab of lab/topologies/brokers.yaml.
 
     Exits with 1 if, with our clients, a hypervisor or a broker does not recover, a confirmed message is lost, or the
     sentinels remove another member. Exits with 4 if the result is unknown, because the benchmark itself failed, was too

@@ -11,7 +11,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from quorate.admin.node.rabbitmq.ctl import TIMEOUT, Ctl, Row, strings, text
-from quorate.admin.workstation.nodeconfig.openstack import hypervisor_messaging
+from quorate.admin.workstation.nodeconfig.openstack import hypervisor_messaging, messaging_sections
 from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, render
 from quorate.admin.workstation.nodeconfig.secrets import Secrets
 from quorate.admin.workstation.nodeconfig.site import Site
@@ -36,10 +36,12 @@ _SETUP_TIMEOUT = 300.0
 _IPV4 = Path("/proc/sys/net/ipv4")
 
 
-def client_settings(lab: Lab, settings: Settings, clients: Clients) -> Oslo:
+def client_settings(lab: Lab, settings: Settings, clients: Clients, *, for_conductors: bool = False) -> Oslo:
     """Return the lab's version of oslo.messaging, with the options that the *clients* are to use."""
     node = lab.nodes[0]
-    sections = hypervisor_messaging(Site(with_lab_settings(lab.topology)), Secrets(lab.secrets.files))
+    site, secrets = Site(with_lab_settings(lab.topology)), Secrets(lab.secrets.files)
+    controller = site.services["rabbitmq"].hosts[node]
+    sections = messaging_sections(site, controller, secrets) if for_conductors else hypervisor_messaging(site, secrets)
     options = dict(sections["oslo_messaging_rabbit"])
     # The brokers' certificates do not have the address of the container with the proxies.
     options.pop("ssl_enforce_hostname_verification", None)

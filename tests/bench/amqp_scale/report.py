@@ -20,10 +20,12 @@ _RESOLUTION = 1.0
 class Times:
     """What one kind of hypervisor saw, in seconds. :mod:`quorate.lab.checkers.failover` defines the two times.
 
-    *longest_s* is the duration of the slowest answered call of the failover.
+    *longest_s* is the duration of the slowest answered call of the failover. The *unanswered* calls include those that
+    a real hypervisor did not send, because its thread was still blocked by an earlier call.
     """
 
     failover_s: float | None
+    unanswered: int
     longest_s: float | None
     return_s: float | None
     longest_in_return_s: float | None
@@ -50,9 +52,11 @@ class Trial:
         disconnections: How many the simulated services lost. Far more than *connections* shows harm to other brokers.
         times: By kind of hypervisor, ``simulated`` or ``real``.
         reconnected_s: Seconds until the simulated hypervisors had all their connections and consumers again.
+        settled_s: Seconds until they also had the answer to the last slow call. Unlike the failover time, this includes
+            the calls that waited for less than their deadline.
+        lag_s: The most seconds by which a timer of the clients has been late.
         rejoined_s: Seconds from the fault until the broker was back.
-        phases: ``steady``, ``failover`` and ``return``. The failover ends when all hypervisors have reconnected, and
-            its last slow call has been answered.
+        phases: ``steady``, ``failover`` and ``return``. The failover lasts *settled_s*.
         peak_memory: The most resident memory of any broker, in bytes.
         errors: Connection errors and their counts, most frequent first.
     """
@@ -64,6 +68,8 @@ class Trial:
     disconnections: int = 0
     times: dict[str, Times] = field(default_factory=dict)
     reconnected_s: float | None = None
+    settled_s: float | None = None
+    lag_s: float = 0.0
     rejoined_s: float | None = None
     casts: Deliveries = field(default_factory=Deliveries)
     fanouts: Deliveries = field(default_factory=Deliveries)
@@ -96,6 +102,7 @@ class Series:
 
     clients: Clients
     oslo: Oslo
+    conductor_oslo: Oslo
     trials: list[Trial] = field(default_factory=list)
     problems: list[str] = field(default_factory=list)
     unknown: list[str] = field(default_factory=list)
@@ -128,8 +135,10 @@ class Report:
 
 def ratio(ours: float | None, stock: float | None) -> str:
     """Say how many times as fast as with *stock* settings the failover was with *ours*."""
-    if ours is None or stock is None:
+    if ours is None:
         return "none"
+    if stock is None:
+        return "infinite"
     if ours < _RESOLUTION:
         return f"over {stock / _RESOLUTION:.1f}" if stock >= _RESOLUTION else "equal"
     return f"{stock / ours:.1f}"
@@ -186,11 +195,18 @@ def _delivery_table(report: Report) -> Table:
 
 def _time_table(report: Report) -> Table:
     rows = [
-        [trial.title, kind, *map(_seconds, (each.failover_s, each.longest_s, each.return_s, each.longest_in_return_s))]
+        [
+            trial.title,
+            kind,
+            *map(_seconds, (each.failover_s, each.longest_s, each.return_s, each.longest_in_return_s)),
+            str(each.unanswered),
+            _seconds(trial.lag_s),
+        ]
         for trial in report.trials
         for kind, each in trial.times.items()
     ]
-    headings = ("trial", "hypervisors", "failover time", "longest call", "return time", "longest call in the return")
+    times = ("failover time", "longest call", "return time", "longest call in the return")
+    headings = ("trial", "hypervisors", *times, "unanswered", "lag of the clients")
     return Table("Calls", headings, rows)
 
 
@@ -199,9 +215,13 @@ def _ratio_table(report: Report) -> Table:
     trials = {series.clients: series.trials for series in report.series}
     for ours, stock in zip(trials.get(Clients.OURS, ()), trials.get(Clients.STOCK, ()), strict=False):
         if ours.times and stock.times:
-            times = (ours.failover_s, stock.failover_s)
-            rows.append([ours.fault, *map(_seconds, times), ratio(*times)])
-    return Table("Failover time", ("fault", "ours", "stock", "stock / ours"), rows)
+            failover = (ours.failover_s, stock.failover_s)
+            settled = (ours.settled_s, stock.settled_s)
+            rows.append(
+                [ours.fault, *map(_seconds, failover), ratio(*failover), *map(_seconds, settled), ratio(*settled)]
+            )
+    headings = ("fault", "ours", "stock", "stock / ours", "settled: ours", "settled: stock", "stock / ours")
+    return Table("Failover time", headings, rows)
 
 
 def _worst(times: Iterable[float | None]) -> float | None:

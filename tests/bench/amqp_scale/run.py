@@ -27,7 +27,8 @@ def measure(lab: Lab, settings: Settings, progress: Progress) -> Report:
     raise_open_file_limit(connections)
     report = Report(settings, brokers.oldest_version(brokers.control(lab).mapping("cluster_status")), bool(lab.ca_file))
     for clients in settings.clients:
-        series = Series(clients, brokers.client_settings(lab, settings, clients))
+        conductors = brokers.client_settings(lab, settings, clients, for_conductors=True)
+        series = Series(clients, brokers.client_settings(lab, settings, clients), conductors)
         report.series.append(series)
         try:
             _run_series(lab, settings, series, connections, progress)

@@ -29,6 +29,8 @@ _PROGRESS_INTERVAL = 10.0
 _SAMPLE_INTERVAL = 1.0
 _QUIET = 7.0
 """Seconds for which all calls must be good before a phase ends."""
+_CATCH_UP = 12.0
+"""Seconds after a broker has rejoined for which the calls still count."""
 _RAMP_UP_PER_HYPERVISOR = 0.6
 """Seconds allowed for connecting. The total is at least the recovery timeout."""
 
@@ -38,7 +40,7 @@ class _TimedOut(Exception):
 
 
 class SeriesRunner:
-    """Fills in *series*. It ends if the cluster does not recover, and at once if the benchmark has a defect."""
+    """Fills in *series*. It ends if the cluster does not become whole, and at once if the benchmark has a defect."""
 
     def __init__(self, lab: Lab, settings: Settings, login: Login, series: Series, progress: Progress) -> None:
         self._lab = lab
@@ -71,7 +73,9 @@ class SeriesRunner:
     async def _execute(self) -> None:
         lab = self._lab
         settings = self._settings
-        context = self._context = Context(settings, self._series.oslo, self._login, self._events)
+        context = self._context = Context(
+            settings, self._series.oslo, self._series.conductor_oslo, self._login, self._events
+        )
         ca = Path(lab.ca_file).read_text(encoding="ascii") if lab.ca_file else ""
         fleet = self._fleet = Fleet(context, brokers.python_command(lab) if settings.real else (), ca)
         context.spawn(self._show_progress())
@@ -110,15 +114,17 @@ class SeriesRunner:
         healed_at = math.inf
         try:
             self._begin(f"{result.title}: failover")
-            await self._wait(lambda: self._has_moved(result.node, fault_at), "not all hypervisors reconnected")
-            await self._wait(lambda: self._is_quiet(fault_at), "the calls were not good")
-            result.reconnected_s = max(fault_at, *(link.up_since for link in fleet.open_links())) - fault_at
+            try:
+                await self._await_failover(result, fault_at)
+            except _TimedOut as error:
+                # The clients may recover with the broker, and can then be tested with the next fault.
+                self._series.problems.append(str(error))
             healed_at = self._begin(f"{result.title}: return")
             await asyncio.to_thread(self._fault.close)
             await self._wait(lambda: brokers.rejoined(self._lab), "the broker did not rejoin", blocking=True)
             rejoined_at = time.monotonic()
             result.rejoined_s = rejoined_at - fault_at
-            await self._wait(lambda: self._is_quiet(rejoined_at - _QUIET), "the calls were not good")
+            await self._wait(lambda: self._is_quiet(rejoined_at + _CATCH_UP - _QUIET), "the calls were not good")
         finally:
             casts.stop()
             fanouts.stop()
@@ -140,13 +146,25 @@ class SeriesRunner:
         problems += await asyncio.to_thread(brokers.other_harm, self._lab, result.node, began)
         self._series.problems += [f"{result.title}: {problem}" for problem in problems]
 
+    async def _await_failover(self, result: Trial, fault_at: float) -> None:
+        fleet = self._fleet
+        node = result.node
+        problem = "the hypervisors did not recover"
+        await self._wait(lambda: self._has_moved(node, fault_at) and self._is_quiet(fault_at), problem)
+        proxies = self._login.proxies
+        if proxies and result.fault != FaultKind.CRASH:
+            await self._wait(lambda: not proxies.connections()[node], "the proxies did not leave it", blocking=True)
+            await self._wait(fleet.connected, problem)
+        result.reconnected_s = max(fault_at, *(link.up_since for link in fleet.open_links())) - fault_at
+
     def _evaluate(self, result: Trial, fault_at: float, healed_at: float) -> None:
         answers = self._events.answers
         now = time.monotonic()
         if result.fault == FaultKind.CRASH:
-            period = FaultPeriod(fault_at, fault_at + GOAL, is_held=False)
+            period = FaultPeriod(fault_at, max(fault_at + GOAL, min(healed_at, now)), is_held=False)
         else:
             period = FaultPeriod(fault_at, min(healed_at, now), is_held=True)
+        has_recovered = result.reconnected_s is not None
         settled_at = fault_at + (result.reconnected_s or 0.0)
         for kind, schedule in self._fleet.schedules.items():
             measured = measure(schedule.graded(answers, fault_at - DEADLINE, now), period)
@@ -155,13 +173,16 @@ class SeriesRunner:
             answered = [(due, seconds) for due, seconds in failing if math.isfinite(seconds)]
             settled_at = max([settled_at, *(due + seconds for due, seconds in answered if seconds > SLOW)])
             result.times[kind] = Times(
-                failover_s=_finite(measured.failover_time),
+                failover_s=_finite(measured.failover_time) if has_recovered else None,
+                unanswered=sum(math.isinf(seconds) for _, seconds in calls),
                 longest_s=max((seconds for _, seconds in answered), default=None),
                 return_s=_finite(measured.return_time),
                 longest_in_return_s=_finite(max((seconds for due, seconds in calls if due >= healed_at), default=0.0)),
             )
         self._meter.sample()
-        settled_at = min(settled_at, healed_at) if math.isfinite(healed_at) else now
+        settled_at = min(settled_at if has_recovered else now, healed_at)
+        result.settled_s = settled_at - fault_at if has_recovered else None
+        result.lag_s = max(self._events.lag.values(), default=0.0)
         result.phases["failover"] = Phase(*self._meter.between(fault_at, settled_at))
         result.phases["return"] = Phase(*self._meter.between(min(healed_at, now), now))
         result.peak_memory = self._meter.peak_memory

@@ -30,9 +30,10 @@ _DECLARE_RETRY_DELAY = 1.0
 class Context:
     """State shared by all services. *limiter* limits the parallel connection attempts."""
 
-    def __init__(self, settings: Settings, oslo: Oslo, login: Login, events: EventLog) -> None:
+    def __init__(self, settings: Settings, oslo: Oslo, conductor_oslo: Oslo, login: Login, events: EventLog) -> None:
         self.settings = settings
         self.oslo = oslo
+        self.conductor_oslo = conductor_oslo
         self.login = login
         self.events = events
         self.limiter: AbstractAsyncContextManager[Any] = asyncio.Semaphore(settings.concurrency)
@@ -63,6 +64,7 @@ class Link:
         self.up = asyncio.Event()
         self.up_since = 0.0
         self._context = context
+        self._oslo = context.conductor_oslo if host in context.settings.controllers else context.oslo
         self._queues = list(queues)
         self._on_message = on_message
         self._endpoints = context.login.endpoints(host)
@@ -89,7 +91,7 @@ class Link:
         context = self._context
         failures = 0
         while True:
-            connection = self._connection = Connection(context.oslo, self._on_message)
+            connection = self._connection = Connection(self._oslo, self._on_message)
             failures += 1
             try:
                 async with context.limiter:
@@ -112,7 +114,7 @@ class Link:
                 connection.close("closed by the client")
             if failures:
                 self._nodes.rotate()
-            await asyncio.sleep(context.oslo.retry_delay(failures, len(self._nodes)))
+            await asyncio.sleep(self._oslo.retry_delay(failures, len(self._nodes)))
 
     async def _open_channel(self) -> None:
         while True:

@@ -49,7 +49,14 @@ def test_the_total_load_does_not_depend_on_the_number_of_hypervisors():
 
 @pytest.mark.parametrize(
     ("ours", "stock", "expected"),
-    [(4.0, 10.0, "2.5"), (10.0, 4.0, "0.4"), (0.0, 30.0, "over 30.0"), (0.2, 0.0, "equal"), (None, 3.0, "none")],
+    [
+        (4.0, 10.0, "2.5"),
+        (10.0, 4.0, "0.4"),
+        (0.0, 30.0, "over 30.0"),
+        (0.2, 0.0, "equal"),
+        (None, 3.0, "none"),
+        (3.0, None, "infinite"),
+    ],
 )
 def test_ratio(ours, stock, expected):
     assert ratio(ours, stock) == expected

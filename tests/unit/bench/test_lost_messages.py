@@ -36,7 +36,7 @@ SETTINGS = Settings(
 
 @pytest.fixture
 def lab(monkeypatch: pytest.MonkeyPatch) -> Any:
-    """Return a fake lab. Its *broker* runs in this process, and only closes its connections when a node is powered off."""
+    """Return a fake lab. Its *broker* runs in this process, and only closes its connections for a fault."""
     policy = {"name": "ha", "pattern": "^x", "definition": "{}", "apply-to": "queues", "priority": -1}
     broker = Broker()
     off: set[str] = set()
@@ -65,6 +65,7 @@ def lab(monkeypatch: pytest.MonkeyPatch) -> Any:
         connection_problems=lambda services: off,
         health=lambda: SimpleNamespace(dc="n1", instances=instances),
         broker=broker,
+        off=off,
     )
 
     class FakeBrokerRunner(series.SeriesRunner):
@@ -83,10 +84,19 @@ def lab(monkeypatch: pytest.MonkeyPatch) -> Any:
     monkeypatch.setattr(run, "SeriesRunner", FakeBrokerRunner)
     for module in (calls, series):
         monkeypatch.setattr(module, "DEADLINE", 0.5)
-    for name in ("_POLL_INTERVAL", "_QUIET"):
+    for name in ("_POLL_INTERVAL", "_QUIET", "_CATCH_UP"):
         monkeypatch.setattr(series, name, 0.1)
     monkeypatch.setattr(PowerFault, "inject", power_fault)
     return lab
+
+
+def test_clients_that_recover_only_with_the_broker_are_tried_with_the_next_fault(lab: Any) -> None:
+    route = lab.broker.route
+    lab.broker.route = lambda *message: True if lab.off else route(*message)
+    settings = replace(SETTINGS, faults=(FaultKind.PLUG, FaultKind.PLUG), recovery_timeout=4.0)
+    report = run.measure(lab, settings, Progress())
+    assert [(trial.failover_s, trial.rejoined_s is not None) for trial in report.trials] == [(None, True)] * 2
+    assert "did not recover" in report.series[0].problems[0]
 
 
 def test_lost_cast_fails_the_run(lab: Any) -> None:
