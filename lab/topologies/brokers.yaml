@@ -21,7 +21,7 @@ fencing:
       ip: gateway
       secret_file: /etc/quorate/fencing.secret
 
-# Erlang's distribution over TLS doubles the brokers' CPU time.
+# Erlang's distribution over TLS would need more CPU time than two cores have.
 tls: sst
 
 services:

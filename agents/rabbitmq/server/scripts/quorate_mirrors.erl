@@ -19,7 +19,7 @@
   {noreply, State#state{force_gc_timer = undefined}, flush_timeout(State)}.").
 -define(JOINS, 8).
 % Milliseconds after which one more mirror may join, although none has finished.
--define(PATIENCE, 500).
+-define(JOIN_TIMEOUT, 500).
 
 start() ->
   recompile(gm, fun with_rest/1),
@@ -60,7 +60,7 @@ add(Queues, Running) ->
   receive
     {'DOWN', _, _, _, normal} -> add(Queues, Running - 1);
     {'DOWN', _, _, _, Reason} -> exit(Reason)
-  after ?PATIENCE -> add_next(Queues, Running)
+  after ?JOIN_TIMEOUT -> add_next(Queues, Running)
   end.
 
 % As in RabbitMQ's own loop, a mirror that exits does not fail the boot, but any other error does.

@@ -413,7 +413,7 @@ def test_unwritable_or_corrupt_cache_is_ignored(
     assert monitor() == STATUS
 
 
-def test_two_peers_with_ipv6_addresses_are_told_apart() -> None:
+def test_two_peers_with_ipv6_addresses_count_as_two() -> None:
     peers = ["fd00::2", "fd00::3"]
     links = links_among([Connection(("fd00::1", 25672), (peer, 41000)) for peer in peers], 25672, peers)
     assert len(linked_peers(links)) == 2
