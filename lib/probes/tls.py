@@ -28,7 +28,7 @@ SESSION_LIFETIME = 30.0
 """Seconds for which a TLS session is resumed. A full handshake then verifies the server's certificate again."""
 _MAX_SESSIONS = 256
 
-# By context, server and server name: the last session, and the monotonic time at which its first handshake expires.
+# By context, server and server name: the session of the last full handshake, and its expiry on the monotonic clock.
 _sessions: dict[tuple[ssl.SSLContext, str, str], tuple[ssl.SSLSession | None, float]] = {}
 
 
@@ -70,7 +70,7 @@ def load_identity(context: ssl.SSLContext, certificate: str, key: str) -> None:
 class TlsConnection:
     """Upgrades *connection* to TLS using *context*. Raises TlsVerificationError if the handshake fails.
 
-    With *resumes*, it uses the session of this process's last such connection to the same server. The server then need
+    With *resumes*, it uses the session of this process's last full handshake with the same server. The server then need
     not send its certificate or sign anything.
     """
 
@@ -96,7 +96,12 @@ class TlsConnection:
             session=session if now < expires_at else None,
         )
         self._until_done(self._channel.do_handshake)
-        self._session_expires_at = expires_at if self._channel.session_reused else now + SESSION_LIFETIME
+        self._session_expires_at = now + SESSION_LIFETIME
+        if self._session_key and self._channel.session_reused:
+            # Keep the old session. Python 3.11 parses the certificate again to return a new one, which costs as much
+            # CPU time as the handshake.
+            _sessions[self._session_key] = (session, expires_at)
+            self._session_key = None
 
     def send(self, data: bytes) -> None:
         self._until_done(lambda: self._channel.write(data))
