@@ -10,7 +10,6 @@ import os
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from quorate.agents.common.engine import Confirmation, Engine, Peer, Probe, Request, Send
@@ -100,8 +99,10 @@ def _wants_cpu(pids: Collection[int]) -> bool:
 
 
 def _stat(directory: str) -> list[bytes]:
-    """Return the fields of a thread's ``stat`` file after the command name, or none if the thread has exited."""
+    """Return the first 13 fields of a thread's ``stat`` after the command name, or none if the thread has exited."""
+    # This runs about a hundred times a second, so it avoids the further system calls of a buffered file.
     try:
-        return Path(directory, "stat").read_bytes().rpartition(b")")[2].split()
+        with open(f"{directory}/stat", "rb", buffering=0) as file:
+            return file.read(1024).rpartition(b")")[2].split(maxsplit=13)[:13]
     except OSError:
         return []
