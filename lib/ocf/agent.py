@@ -19,7 +19,7 @@ class ActionContext:
 
     Attributes:
         instance: The resource id without a clone suffix.
-        timeout: The action's timeout in seconds.
+        timeout, spent: The action's timeout in seconds, and how much of it had passed before the action began.
         deadline: When the current work must end. The sentinel reuses an agent, and sets a new deadline for each check.
         depth, depth_given: OCF_CHECK_LEVEL, and whether the caller set it.
         probe: A non-recurring monitor from Pacemaker. It also runs on nodes where the service is not installed.
@@ -43,6 +43,7 @@ class ActionContext:
         "node_id",
         "probe",
         "recurring",
+        "spent",
         "timeout",
         "unmanaged",
     )
@@ -55,6 +56,7 @@ class ActionContext:
         instance: str,
         action: str,
         timeout: float,
+        spent: float = 0.0,
         depth: int = 0,
         depth_given: bool = False,
         probe: bool = False,
@@ -67,7 +69,8 @@ class ActionContext:
         self.instance = instance
         self.action = action
         self.timeout = timeout
-        self.deadline = Deadline.of_action(host.clock, timeout)
+        self.spent = spent
+        self.deadline = Deadline.of_action(host.clock, timeout, spent)
         self.depth = depth
         self.depth_given = depth_given
         self.probe = probe
@@ -105,7 +108,7 @@ class Agent(ServiceFacts):
         self.host = context.host
         self.log = context.log
         self.params = params
-        self.deadline = Deadline.of_action(context.host.clock, context.timeout)
+        self.deadline = Deadline.of_action(context.host.clock, context.timeout, context.spent)
         context.unmanaged = None
 
     @property

@@ -23,6 +23,7 @@ from quorate.lib.rc import (
     Rc,
 )
 from quorate.lib.system.host import RealHost
+from quorate.lib.system.process import own_age
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -71,8 +72,13 @@ def require_utf8(agent: type[Agent], given: dict[str, str]) -> None:
             raise OcfError(ERR_ARGS, f"Parameter {parameter.name} is not valid UTF-8") from None
 
 
-def context_from(agent: type[Agent], action: str, environ: dict[str, str], host: Host) -> ActionContext:
-    """Build the context from the OCF environment. Raises OcfError(ERR_ARGS) if OCF_CHECK_LEVEL is invalid."""
+def context_from(
+    agent: type[Agent], action: str, environ: dict[str, str], host: Host, spent: float = 0.0
+) -> ActionContext:
+    """Build the context from the OCF environment. Raises OcfError(ERR_ARGS) if OCF_CHECK_LEVEL is invalid.
+
+    *spent* is the seconds for which the caller's timer has already run.
+    """
     interval = environ.get(f"{META}interval", "")
     # Pacemaker passes no interval to a probe. It does pass the node, which a manual monitor lacks.
     probe = action == "monitor" and (interval == "0" or (not interval and f"{META}on_node" in environ))
@@ -97,6 +103,7 @@ def context_from(agent: type[Agent], action: str, environ: dict[str, str], host:
         instance=instance.partition(":")[0],
         action=action,
         timeout=seconds,
+        spent=spent,
         depth=depth,
         depth_given="OCF_CHECK_LEVEL" in environ,
         probe=probe,
@@ -150,7 +157,9 @@ def _run_action(handler: Agent, given: dict[str, str]) -> Rc:
     return SUCCESS
 
 
-def main(agent: type[Agent], argv: list[str], environ: dict[str, str], host: Host, version: str) -> int:
+def main(
+    agent: type[Agent], argv: list[str], environ: dict[str, str], host: Host, version: str, *, spent: float = 0.0
+) -> int:
     """Run the action in *argv* and return the exit code. Metadata goes to stdout, the exit reason to stderr."""
     action = argv[0] if len(argv) == 1 else ""
     if action == "meta-data":
@@ -164,19 +173,19 @@ def main(agent: type[Agent], argv: list[str], environ: dict[str, str], host: Hos
     if action not in {declared.name for declared in agent.actions}:
         sys.stderr.write(usage(agent) + "\n")
         return ERR_UNIMPLEMENTED
-    rc, reason = call(agent, action, environ, host)
+    rc, reason = call(agent, action, environ, host, spent)
     if reason:
         # Pacemaker shows this line in crm_mon.
         sys.stderr.write("ocf-exit-reason:" + " ".join(reason.split()) + "\n")
     return rc
 
 
-def call(agent: type[Agent], action: str, environ: dict[str, str], host: Host) -> tuple[Rc, str]:
+def call(agent: type[Agent], action: str, environ: dict[str, str], host: Host, spent: float = 0.0) -> tuple[Rc, str]:
     """Run *action* in the OCF environment *environ*. Log any error, and return the code and redacted exit reason."""
     given = {key[len(PREFIX) :]: value for key, value in environ.items() if key.startswith(PREFIX)}
     log = Log(agent.name, environ)
     try:
-        context = context_from(agent, action, environ, host)
+        context = context_from(agent, action, environ, host, spent)
         log = context.log
         rc = perform(agent, context, given)
         if action == "validate-all":
@@ -214,4 +223,8 @@ def _redact(reason: str) -> str:
 def run(agent: type[Agent], argv: list[str], version: str) -> int:
     """Run an action on the real host with this process's environment. This is the launcher's entry point."""
     os.environ.setdefault("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
-    return main(agent, argv, dict(os.environ), host=RealHost(), version=version)
+    host = RealHost()
+    # Pacemaker's timer starts with the process, and on an overloaded node Python needs seconds to start. A monitor that
+    # ignored this time would be killed, and Pacemaker would restart a service that is only slow.
+    spent = own_age(host) if f"{META}on_node" in os.environ else 0.0
+    return main(agent, argv, dict(os.environ), host=host, version=version, spent=spent)

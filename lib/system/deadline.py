@@ -8,8 +8,8 @@ if TYPE_CHECKING:
 
     from quorate.lib.system.host import Clock
 
-# Finish early by this fraction of the timeout, up to MAX_MARGIN seconds. Pacemaker's timer starts before the
-# interpreter does, and if it expires, the operator sees 'timed out' instead of our exit reason.
+# Finish early by this fraction of the timeout, up to MAX_MARGIN seconds. If Pacemaker's timer expires, the action has
+# failed, and the operator sees 'timed out' instead of our exit reason.
 MARGIN = 0.08
 MAX_MARGIN = 3.0
 
@@ -25,9 +25,15 @@ class Deadline:
         self.end = clock.monotonic() + length
 
     @classmethod
-    def of_action(cls, clock: Clock, timeout: float) -> Deadline:
-        """Return a deadline that expires a safety margin before the action's *timeout* in seconds."""
-        return cls(clock, timeout - min(timeout * MARGIN, MAX_MARGIN))
+    def of_action(cls, clock: Clock, timeout: float, spent: float = 0.0) -> Deadline:
+        """Return a deadline that expires a safety margin before the action's *timeout* in seconds.
+
+        The deadline began *spent* seconds ago. That counts for at most half of its length, so that a wrong value cannot
+        fail a stop.
+        """
+        deadline = cls(clock, timeout - min(timeout * MARGIN, MAX_MARGIN))
+        deadline.end -= min(spent, deadline.length / 2)
+        return deadline
 
     def remaining(self) -> float:
         """Seconds left, never negative."""

@@ -132,6 +132,18 @@ def age(host: Host, process: Process) -> float:
     return float(host.files.read("/proc/uptime").split()[0]) - process.start / os.sysconf("SC_CLK_TCK")
 
 
+def own_age(host: Host) -> float:
+    """Return the seconds since this process was created, or 0 if that is unknown.
+
+    The result can be too large in a container whose ``/proc/uptime`` is not the kernel's.
+    """
+    try:
+        own = read_process(host, os.getpid())
+        return max(0.0, age(host, own)) if own else 0.0
+    except (OSError, ValueError, IndexError):
+        return 0.0
+
+
 def user_ids(host: Host, pid: int) -> set[int]:
     """Return the real, effective, saved and file system user ids of a process, or none if it has exited."""
     try:

@@ -21,7 +21,7 @@ from quorate.lib.cluster.remote import LocalRemote, Remote
 from quorate.lib.errors import Problem, Unavailable
 from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
-from quorate.lib.system.process import age, read_process
+from quorate.lib.system.process import own_age
 
 if TYPE_CHECKING:
     from quorate.admin.node.status.model import Report
@@ -72,9 +72,7 @@ def _observe_here(seconds: float, evidence: Evidence) -> Observation:
         with suppress(OSError):
             os.nice(_NICENESS)
     host = RealHost()
-    own = read_process(host, os.getpid())
-    # The process's age is clamped, because it is wrong in a container whose /proc/uptime is not the kernel's.
-    used = min(max(0.0, age(host, own)), seconds / 2) if own else 0.0
+    used = min(own_age(host), seconds / 2)
     return observe(host, Deadline(host.clock, seconds - used), evidence)
 
 
