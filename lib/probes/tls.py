@@ -98,8 +98,7 @@ class TlsConnection:
         self._until_done(self._channel.do_handshake)
         self._session_expires_at = now + SESSION_LIFETIME
         if self._session_key and self._channel.session_reused:
-            # Keep the old session. Python 3.11 parses the certificate again to return a new one, which costs as much
-            # CPU time as the handshake.
+            # Keep the old session. Python 3.11 parses the certificate again to return a new one, which is slow.
             _sessions[self._session_key] = (session, expires_at)
             self._session_key = None
 

@@ -28,8 +28,8 @@ class Deadline:
     def of_action(cls, clock: Clock, timeout: float, spent: float = 0.0) -> Deadline:
         """Return a deadline that expires a safety margin before the action's *timeout* in seconds.
 
-        The deadline began *spent* seconds ago. That counts for at most half of its length, so that a wrong value cannot
-        fail a stop.
+        The deadline began *spent* seconds ago. That counts for at most half of its length, so that a wrong value still
+        leaves a stop time to work.
         """
         deadline = cls(clock, timeout - min(timeout * MARGIN, MAX_MARGIN))
         deadline.end -= min(spent, deadline.length / 2)
