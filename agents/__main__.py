@@ -4,25 +4,13 @@ import gc
 import os
 import sys
 
-NICENESS = -10
-
-
-def raise_priority() -> None:
-    """Give this process a higher CPU priority than the services. Its child processes do not inherit that priority.
-
-    On an overloaded node, the action would otherwise reach Pacemaker's timeout. A monitor then restarts a service that
-    is only slow, and a stop gets the node fenced. Pacemaker resets the priority of each agent, so no unit can set it.
-    """
+if __name__ == "__main__":
+    # The launcher has given this process a higher CPU priority than the services. Its children must not inherit that.
     try:
         os.sched_setscheduler(0, os.SCHED_OTHER | os.SCHED_RESET_ON_FORK, os.sched_param(0))
-        os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
     except OSError:
-        # Only root can raise the priority, but meta-data must also work for other users.
+        # A sandbox can forbid this call, and meta-data must still work there.
         pass
-
-
-if __name__ == "__main__":
-    raise_priority()
     # Turn off garbage collection during the imports. Modules are never garbage, and scanning them costs a tenth of a
     # monitor's CPU time.
     gc.disable()
