@@ -17,6 +17,8 @@ MONITOR_INTERVAL = 4
 # Seconds for which Pacemaker collects changes before it writes them to the CIB. Every node runs a monitor in that time,
 # so no address moves when all nodes lose or regain the carrier together.
 DAMPENING = MONITOR_INTERVAL + 1
+# Seconds within which the sentinel ends the health lease after a loss of the carrier. This must fit into DAMPENING too.
+MAX_LEASE_DELAY = 0.5
 
 CARRIER_STARTED = StateFile(
     "{run}/{id}.carrier",
@@ -105,6 +107,10 @@ class Carrier(Agent):
         if not self.context.probe:
             self._publish(self._without_carrier())
         return SUCCESS
+
+    def is_settled(self) -> bool:
+        """Return whether a monitor would find nothing to do. Raises OcfError, and OSError if it is not started."""
+        return not self.host.files.read(self._marker) and not self._without_carrier()
 
     def _interfaces(self) -> dict[str, str]:
         try:

@@ -11,7 +11,6 @@ import gc
 import json
 import math
 import os
-import threading
 import traceback
 from collections import deque
 from collections.abc import Callable
@@ -23,12 +22,12 @@ from quorate.agents.sentinel.act.health_lease import HealthLeases
 from quorate.agents.sentinel.act.reporter import IncidentOutcome, OutcomeKind, Reporter
 from quorate.agents.sentinel.decide.state_machine import Incident, ProcessKey, State, StateMachine
 from quorate.agents.sentinel.instances import Instances
-from quorate.agents.sentinel.observe.alias_leases import AliasChecks
 from quorate.agents.sentinel.observe.capacity import Capacity
-from quorate.agents.sentinel.observe.check_scheduler import CheckScheduler
+from quorate.agents.sentinel.observe.check_scheduler import CHECK_INTERVAL, STALL_THRESHOLD, CheckScheduler
 from quorate.agents.sentinel.observe.health_checks import CheckResult, HealthChecker
 from quorate.agents.sentinel.observe.pid_watch import PidWatcher
 from quorate.agents.sentinel.observe.pidfiles import main_process
+from quorate.agents.sentinel.observe.settled_checks import SettledChecks
 from quorate.agents.sentinel.options import Options
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.agents.sentinel.server import SocketInUseError
@@ -47,8 +46,6 @@ if TYPE_CHECKING:
 
 # Seconds between ticks of the event loop. Each tick scans the pid files, the record directory and the socket.
 TICK_INTERVAL = 1.0
-# The delay of a tick, in seconds, that counts as a stall of the sentinel.
-STALL_THRESHOLD = 0.5
 # Seconds between reloads of the records, even if the directory appears unchanged.
 RELOAD_INTERVAL = 30.0
 # Minimum seconds between log messages about stalls.
@@ -90,8 +87,8 @@ class Sentinel:
         self._machine = StateMachine()
         self._watched: dict[str, WatchRecord] = {}
         self._entries: deque[ReportEntry] = deque(maxlen=status.MAX_REPORTS)
-        # Messages from the worker threads. None signals a stall.
-        self._inbox: deque[CheckResult | IncidentOutcome | None] = deque()
+        # Messages from the worker threads.
+        self._inbox: deque[CheckResult | IncidentOutcome] = deque()
         self._loop = asyncio.new_event_loop()
         self._loop.set_exception_handler(self._on_loop_error)
         self._pid_watcher = PidWatcher(host, self._loop, self._on_exit)
@@ -99,7 +96,6 @@ class Sentinel:
         self._scheduler = CheckScheduler(host.clock, self._post_check)
         self._instances = Instances(host, log, load=load, cluster=self._cluster)
         self._traffic = TrafficLoop(host, log, instances=self._instances, cluster=self._cluster, options=options)
-        self._aliases = AliasChecks(host, log, self._cluster)
         self._capacity = Capacity(host, log, load)
         self._reporter = Reporter(self._cluster, log, is_current=self._is_current, on_outcome=self._post)
         self._leases = HealthLeases(host, run_dir)
@@ -157,10 +153,7 @@ class Sentinel:
     def serve(self) -> int:
         """Run the event loop until shutdown and return the exit status."""
         self._reporter.start()
-        self._scheduler.start()
-        threading.Thread(
-            target=self._aliases.run, args=(self._instances.configuration,), name="aliases", daemon=True
-        ).start()
+        SettledChecks(self._host, self._log, self._cluster, self._leases).start(self._instances.configuration)
         if self._has_peers:
             self._traffic.lost_nodes.start()
         self._scan(self._host.clock.monotonic())
@@ -194,11 +187,6 @@ class Sentinel:
         now = self._host.clock.monotonic()
         self._machine.tick(now)
         self._flush_decisions()
-        for alias, is_settled in self._aliases.results(now).items():
-            if is_settled:
-                self._leases.renew(alias)
-            else:
-                self._leases.revoke(alias)
         self._scan(now)
 
     def _on_loop_error(self, _: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
@@ -207,7 +195,7 @@ class Sentinel:
         self._log_once(f"Unexpected error in the event loop\n{details}")
 
     def _scan(self, now: float) -> None:
-        """Poll the socket path, the records and the pid files for changes, and renew the sentinel's own lease."""
+        """Poll the socket path, the records and the pid files for changes, and renew the leases."""
         if self._socket_id != _identity(self._socket):
             self._restore_socket()
         if self._record_dir_id != _identity_and_time(self._record_dir) or now >= self._reload_at:
@@ -220,8 +208,9 @@ class Sentinel:
             process = main_process(self._host, path)
             if process is not None:
                 self._watch(WatchRecord(instance, agent="", pid=process.pid, start=process.start, parameters={}), now)
-        if self._instance and self._worker_problem(now) is None and self._socket_id == _identity(self._socket):
-            self._leases.renew(self._instance)
+        if self._instance and self._worker_problem() is None and self._socket_id == _identity(self._socket):
+            self._leases.grant(self._instance, TICK_INTERVAL)
+        self._leases.renew()
 
     def _on_stall(self, now: float) -> None:
         self._machine.on_stall(now)
@@ -229,10 +218,8 @@ class Sentinel:
             self._stall_logged_at = now
             self._log.info("The sentinel was paused or starved of CPU; discarding recent failed health checks")
 
-    def _worker_problem(self, now: float) -> str | None:
-        """Describe a worker thread that is dead or hung, or return None if all are working."""
-        if not self._scheduler.is_running(now):
-            return "the health check thread is dead or hung"
+    def _worker_problem(self) -> str | None:
+        """Describe a worker thread that has exited, or return None if all are running."""
         if not self._traffic.is_alive():
             return "the traffic loop has exited"
         return None if self._reporter.is_alive() else "the failure reporting thread has exited"
@@ -246,23 +233,16 @@ class Sentinel:
 
     # --- messages from worker threads
 
-    def _post(self, item: CheckResult | IncidentOutcome | None) -> None:
+    def _post(self, item: IncidentOutcome) -> None:
         """Queue a message and wake the event loop. Called from worker threads."""
         self._inbox.append(item)
         self._loop.call_soon_threadsafe(self._drain_inbox)
 
-    def _post_check(self, result: CheckResult | None) -> None:
+    def _post_check(self, result: CheckResult) -> None:
         """Queue a check result from a worker thread. Wake the event loop unless a healthy instance stayed healthy."""
         self._inbox.append(result)
-        tracked = self._machine.instances.get(result.key.instance) if result is not None else None
-        if (
-            result is None
-            or result.detail
-            or result.gone
-            or tracked is None
-            or tracked.failed_checks
-            or tracked.left_to_monitors
-        ):
+        tracked = self._machine.instances.get(result.key.instance)
+        if not result.healthy or tracked is None or tracked.failed_checks or tracked.left_to_monitors:
             self._loop.call_soon_threadsafe(self._drain_inbox)
 
     def _drain_inbox(self) -> None:
@@ -271,9 +251,7 @@ class Sentinel:
             self._on_stall(now)
         while self._inbox:
             item = self._inbox.popleft()
-            if item is None:
-                self._on_stall(now)
-            elif isinstance(item, IncidentOutcome):
+            if isinstance(item, IncidentOutcome):
                 self._on_outcome(item, now)
             elif item.gone:
                 known = self._watched.get(item.key.instance)
@@ -293,7 +271,7 @@ class Sentinel:
         if tracked is None or tracked.key != result.key:
             return
         if result.healthy and self._machine.state(instance, now) == State.ALIVE:
-            self._leases.renew(instance)
+            self._leases.grant(instance, CHECK_INTERVAL + result.check_timeout + STALL_THRESHOLD)
         else:
             self._leases.revoke(instance)
 
@@ -473,7 +451,7 @@ class Sentinel:
         match args:
             case ["ping"]:
                 # Fail the ping if a worker thread has failed, so that Pacemaker restarts the sentinel.
-                problem = self._worker_problem(now)
+                problem = self._worker_problem()
                 reply = "pong" if problem is None else f"error: {problem}"
             case ["status"]:
                 reply = json.dumps(self._document())

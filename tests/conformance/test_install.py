@@ -279,7 +279,8 @@ def test_lease_skips_only_the_recurring_depth_0_monitor(leased: tuple[Path, Path
     # The service is not running, so success proves that the real monitor was skipped.
     assert launch(tree, "keystone", "monitor", **given).returncode == 7
     leases = HealthLeases(RealHost(), str(directory.parent))
-    leases.renew("k")
+    leases.grant("k", 60)
+    leases.renew()
     result = launch(tree, "keystone", "monitor", **given)
     assert result.returncode == 0
     assert result.stdout == ""
@@ -289,7 +290,7 @@ def test_lease_skips_only_the_recurring_depth_0_monitor(leased: tuple[Path, Path
         {"OCF_RESKEY_CRM_meta_interval": "0"},
         {"OCF_RESOURCE_INSTANCE": "another"},
     ):
-        leases.renew("k")
+        leases.renew()
         assert launch(tree, "keystone", "monitor", **{**given, **other}).returncode == 7, other
     assert launch(tree, "keystone", "stop", **given).returncode == 0
     leases.revoke("k")

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Mapping
 from xml.etree.ElementTree import Element
 
 from quorate.agents.network.dns_alias import DnsAlias
-from quorate.agents.sentinel.observe.configuration import configured_aliases
+from quorate.agents.sentinel.observe.configuration import configured
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.lib.ocf.agent import ActionContext
 from quorate.lib.ocf.params import Params
@@ -27,11 +27,11 @@ def start_action(cluster: Cluster, alias: str, action: str, parameters: Mapping[
     timer.start()
 
 
-def of_service(configured: Mapping[str, Mapping[str, str]], port: int) -> dict[str, Mapping[str, str]]:
-    """Return those of the *configured* aliases whose service listens on *port*."""
+def of_service(aliases: Mapping[str, Mapping[str, str]], port: int) -> dict[str, Mapping[str, str]]:
+    """Return those of the *aliases* whose service listens on *port*."""
     if not port:
         return {}
-    return {alias: given for alias, given in configured.items() if given.get("service_port") == str(port)}
+    return {alias: given for alias, given in aliases.items() if given.get("service_port") == str(port)}
 
 
 def remove_peers(
@@ -53,6 +53,6 @@ def notify_of_loss(cluster: Cluster, cib: Element, nodes: Collection[str], delay
         "CRM_meta_notify_operation": "stop",
         "CRM_meta_notify_stop_uname": " ".join(sorted(nodes)),
     }
-    for alias, parameters in configured_aliases(cib).items():
+    for alias, parameters in configured(cib, "dns-alias").items():
         if not unmanaged_reason(cib, alias, cluster.known_node):
             start_action(cluster, alias, "notify", parameters | notification, delay=delay)

@@ -27,13 +27,13 @@ READ_WAIT = 1.0
 """Seconds for which a reader may wait for a changed CIB."""
 
 
-def configured_aliases(cib: ElementTree.Element) -> dict[str, dict[str, str]]:
-    """Return the parameters of each dns-alias resource by its id."""
+def configured(cib: ElementTree.Element, agent: str) -> dict[str, dict[str, str]]:
+    """Return the parameters of each resource of Quorate's *agent*, by the resource's id."""
     return {
         primitive.get("id", ""): {
             pair.get("name", ""): pair.get("value", "") for pair in primitive.iterfind("instance_attributes/nvpair")
         }
-        for primitive in cib.iterfind("configuration/resources//primitive[@provider='quorate'][@type='dns-alias']")
+        for primitive in cib.iterfind(f"configuration/resources//primitive[@provider='quorate'][@type='{agent}']")
     }
 
 
@@ -48,7 +48,8 @@ class Settings:
         self._cib = cib
         self._unmanaged: dict[tuple[str, str], str] = {}
         self.services = steered_services(cib)
-        self.aliases = configured_aliases(cib)
+        self.aliases = configured(cib, "dns-alias")
+        self.carriers = configured(cib, "carrier")
         self.addresses = floating_addresses(cib)
         self.can_fence = fencing_enabled(cib)
         self.last_backup = last_backup(cib)

@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 
 # Seconds, for agents without a check_timeout parameter.
 DEFAULT_CHECK_TIMEOUT = 5.0
+# Seconds. A shorter timeout would not tell a hung service from a stall of the sentinel that is too short to notice.
+MIN_CHECK_TIMEOUT = 1.0
 # While the more thorough readiness check succeeds, this many of the agent's health checks are skipped in a row.
 SKIPPED_WHILE_READY = 2
 
@@ -75,8 +77,8 @@ class HealthChecker:
         self.watched = watched
         self.check_timeout = DEFAULT_CHECK_TIMEOUT
 
-    def check(self, timeout: float) -> CheckResult | None:
-        """Run one check with *timeout* in seconds. Return None if the check itself raised an exception."""
+    def check(self) -> CheckResult | None:
+        """Run one check. Return None if the check itself raised an exception."""
         clock = self._host.clock
         started = clock.monotonic()
         detail = ""
@@ -95,7 +97,7 @@ class HealthChecker:
             self._skips = 0
             try:
                 agent = self._load_agent()
-                deadline = Deadline(clock, timeout)
+                deadline = Deadline(clock, self.check_timeout)
                 # The agent object is reused, so its original action deadline has expired.
                 agent.deadline = deadline
                 detail = agent.sentinel_check(deadline)
@@ -127,7 +129,7 @@ class HealthChecker:
             )
             agent = agent_class.create(context, self.watched.parameters)
             if any(parameter.name == "check_timeout" for parameter in agent_class.parameters):
-                self.check_timeout = agent.params.seconds("check_timeout")
+                self.check_timeout = max(MIN_CHECK_TIMEOUT, agent.params.seconds("check_timeout"))
             self._agent = agent  # type: ignore[assignment]
         assert self._agent is not None
         return self._agent

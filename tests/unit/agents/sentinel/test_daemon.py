@@ -251,7 +251,7 @@ def test_hung_service_does_not_delay_the_checks_of_others(node: Node, service: S
     node.start()
     service.hangs.set()
     node.register("a", node.child().pid, port=service.port, check_timeout="300s")
-    until(lambda: service.request_count >= 2, what="the check with the long timeout")
+    until(lambda: service.request_count, what="the check with the long timeout")
     node.register("b", node.child().pid)
     until(lambda: was_just_checked(node, "b"))
 
@@ -263,10 +263,9 @@ def test_hang_shorter_than_check_timeout_is_not_reported(node: Node, service: Se
     until(lambda: service.request_count)
     answered = service.request_count
     service.hangs.set()
-    # Do not wait for "suspect": on a busy host, the sentinel skips or discards the short check that causes it.
-    # Hang for longer than three failed checks would take instead.
+    # Hang for longer than three failed checks would take.
     assert_no_new_reports(node, 4)
-    assert node.state("a") in ("alive", "suspect")
+    assert node.state("a") == "alive"
     service.hangs.clear()
     until(lambda: service.request_count > answered + 1 and node.state("a") == "alive")
     assert node.reported() == []
@@ -567,8 +566,8 @@ def test_lease_is_held_only_while_healthy(node: Node, service: Service) -> None:
     until(lambda: has_lease(node, "s"), what="the sentinel's own lease")
     one = node.child()
     other = node.child()
-    node.register("a", one.pid, port=service.port)
-    node.register("b", other.pid, port=service.port, ignore_timeout="true")
+    for instance, process in (("a", one), ("b", other)):
+        node.register(instance, process.pid, port=service.port, check_timeout="1s", ignore_timeout="true")
     until(lambda: has_lease(node, "a") and has_lease(node, "b"), what="both leases")
     first_expiry = lease_expiry(node, "a")
     until(lambda: lease_expiry(node, "a") > first_expiry, what="a later expiry")
@@ -583,6 +582,19 @@ def test_lease_is_held_only_while_healthy(node: Node, service: Service) -> None:
     assert not (node.leases / "b").exists()
     until(lambda: not (node.leases / "a").exists(), what="revocation after the exit")
     until(lambda: has_lease(node, "s"))
+
+
+@pytest.mark.root
+def test_slow_service_keeps_its_lease_and_gets_one_request_at_a_time(node: Node, service: Service) -> None:
+    """Monitors and repeated checks would add to the load of a node that is already overloaded."""
+    node.cluster("a")
+    node.start()
+    node.register("a", node.child().pid, port=service.port, check_timeout="30s")
+    until(lambda: has_lease(node, "a"))
+    service.hangs.set()
+    answered, first_expiry = service.request_count, lease_expiry(node, "a")
+    until(lambda: lease_expiry(node, "a") > first_expiry + LEASE_DURATION, what="a renewal during the check")
+    assert service.request_count <= answered + 1
 
 
 @pytest.mark.parametrize("how", slow_after(1, [signal.SIGKILL, signal.SIGSTOP]))
