@@ -52,11 +52,20 @@ _FINAL_RETRY_DELAY = 0.5
 
 @dataclass(eq=False)
 class _Client:
-    """A *session* with its *number* in the history, and the monotonic time at which its last operation ended."""
+    """A *session* with its *number* in the history, and the monotonic time at which its last operation ended.
+
+    Its thread waits for *is_assigned*. It then runs *assignment*, or closes the session if that is None.
+    """
 
     number: int
     session: WorkloadSession
+    is_assigned: threading.Event
+    assignment: _Running | None = None
     idle_since: float = 0.0
+
+    def assign(self, assignment: _Running | None) -> None:
+        self.assignment = assignment
+        self.is_assigned.set()
 
 
 class _Result(NamedTuple):
@@ -324,28 +333,32 @@ class Recorder:
                     due = max(due + 1 / rate, time.monotonic() - _MAX_BACKLOG)
 
     def _start_next(self) -> bool:
-        """Start the workload's next operation in a thread of its own.
-
-        Return False if there is no operation to start.
-        """
+        """Start the workload's next operation. Return False if there is none."""
         with self._lock:
             call = None if self._stopping.is_set() else next(self._calls, None)
             if call is None:
                 return False
             # Reuse the most recent session, so that the extra sessions from a stall become idle and can be closed.
-            client = self._idle.pop() if self._idle else _Client(next(self._numbers), self.workload.open())
+            is_new = not self._idle
+            client = (
+                _Client(next(self._numbers), self.workload.open(), threading.Event()) if is_new else self._idle.pop()
+            )
             running = self._begin(client.number, client.session, call)
-        self._thread(self._work, client, running, name=str(client.number))
+        client.assign(running)
+        if is_new:
+            self._thread(self._work, client, name=str(client.number))
         return True
 
-    def _work(self, client: _Client, running: _Running) -> None:
+    def _work(self, client: _Client) -> None:
         with self._recording_bugs():
-            # If the watchdog has abandoned the operation, the watchdog has also freed the operation's slot.
-            finished = self._finish(running, self._record(running))
-            if finished:
+            while client.is_assigned.wait() and (running := client.assignment):
+                client.is_assigned.clear()
+                # If the watchdog has abandoned the operation, the watchdog has also freed the operation's slot.
+                finished = self._finish(running, self._record(running))
+                if not finished:
+                    break
                 self._make_idle(client)
                 self._slots.release()
-                return
         self._close(client.session)
 
     def _make_idle(self, client: _Client) -> None:
@@ -360,7 +373,7 @@ class Recorder:
             unneeded = [client for client in self._idle if now - client.idle_since > _MAX_IDLE]
             self._idle = [client for client in self._idle if client not in unneeded]
         for client in unneeded:
-            self._thread(self._close, client.session, name="close")
+            client.assign(None)
 
     @contextmanager
     def _recording_bugs(self) -> Iterator[None]:
