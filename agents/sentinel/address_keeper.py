@@ -13,7 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from quorate.agents.sentinel.act.address_claims import AddressClaims
-from quorate.agents.sentinel.act.addresses import UnreachableNodes
+from quorate.agents.sentinel.act.node_attributes import STANDS_IN, UNREACHABLE, NodeAttributes
 from quorate.agents.sentinel.act.stand_in import Copies, can_stand_in
 from quorate.agents.sentinel.background import Tasks
 from quorate.agents.sentinel.decide import stand_ins
@@ -53,7 +53,7 @@ class AddressKeeper:
         self._cluster = cluster
         self._tasks = tasks
         self._claims = AddressClaims(cluster, log, cluster.known_node)
-        self._unreachable_nodes = UnreachableNodes(cluster, log)
+        self._attributes = NodeAttributes(cluster, tasks)
         self._copies = Copies(cluster)
         self._changes = AddressChanges()
         self._listed: Collection[FloatingAddress] | None = None
@@ -125,11 +125,10 @@ class AddressKeeper:
         # Do not mark any node as reachable for WINDOW after the start, because a new sentinel lacks the evidence that
         # its peers may have.
         is_settled = situation.now - judgement.started_at >= WINDOW
-        self._unreachable_nodes.update(
-            situation.now,
-            unreachable=avoided - {useless} if is_covered else avoided,
-            reachable=set(situation.nodes) - avoided - situation.absent if is_settled else set(),
-        )
+        for node in avoided - {useless} if is_covered else avoided:
+            self._attributes.update(UNREACHABLE.pattern, node, "true", situation.now)
+        for node in set(situation.nodes) - avoided - situation.absent if is_settled else ():
+            self._attributes.update(UNREACHABLE.pattern, node, "", situation.now)
 
     def close(self) -> None:
         """End this node's part in the claims to floating addresses, and publish that it stands in for none.
@@ -137,9 +136,11 @@ class AddressKeeper:
         This can block.
         """
         self._changes.close()
-        self._claims.close()
         with suppress(OSError):
-            self._copies.publish(dict.fromkeys(self._duties, False))
+            self._claims.close()
+        with suppress(OSError):
+            for ip in self._duties:
+                self._attributes.write(STANDS_IN.name(ip), self._cluster.known_node, "")
 
     def _list_held(self, addresses: Collection[FloatingAddress]) -> None:
         self._listed = addresses
@@ -166,9 +167,9 @@ class AddressKeeper:
             renewed = {address: elected[address.ip] for address in floating if address.ip in elected}
             renew = partial(self._renew_copies, renewed, duties)
             self._tasks.start("answer for a withdrawn node's addresses", renew, interval=RENEWAL_INTERVAL)
-        wanted = {each.ip: duties.get(each.ip, useless) != useless for each in floating if can_stand_in(each)}
-        if not self._copies.is_published(wanted):
-            self._tasks.start("tell Pacemaker about the stand-in", partial(self._copies.publish, wanted), interval=1.0)
+        for address in filter(can_stand_in, floating):
+            value = "" if duties.get(address.ip, useless) == useless else "1"
+            self._attributes.update(STANDS_IN.name(address.ip), situation.node, value, situation.now)
 
     def _renew_copies(self, holders: dict[FloatingAddress, str], kept: Collection[str]) -> None:
         self._copies.renew(holders, kept)

@@ -190,25 +190,8 @@ class Sentinel(Filtered):
 
     def command(self) -> Command:
         params = self.params
-        argv = [params.text("binary"), "daemon", "--instance", self.context.instance]
-        peers = self.peers()
-        ports = parse_ports(params.text("isolated_ports"))
-        for node, address in peers.items():
-            argv += ["--peer", f"{node}={address}"]
-        if peers:
-            argv += ["--readiness", params.text("readiness_port")]
-        if params.text("sick_nodes") == "report":
-            argv.append("--report-only")
-        if "time_scale" in params.given:
-            argv += ["--time-scale", params.text("time_scale")]
-        if peers and ports:
-            argv += ["--isolated", ",".join(map(str, ports))]
-        for resource, path in parse_watch(params.text("watch")).items():
-            argv += ["--watch", f"{resource}={path}"]
-        if params.number("metrics_port"):
-            argv += ["--metrics", params.text("metrics_port")]
-        if "metrics_address" in params.given:
-            argv += ["--metrics-address", params.text("metrics_address")]
+        given = (f"{name}={value}" for name, value in params.given.items())
+        argv = [params.text("binary"), "daemon", self.context.instance, *given]
         # Pacemaker passes its log file only to agents, so forward it to the daemon.
         environ = self.log.environ
         log = params.text("log") or next((environ[name] for name in LOG_FILE_VARIABLES if environ.get(name)), "")

@@ -6,9 +6,9 @@ On a sick node, even writing to the log can block.
 from __future__ import annotations
 
 import threading
+from collections import deque
 from collections.abc import Callable, Hashable
 from contextlib import suppress
-from dataclasses import dataclass
 from queue import Full, Queue
 from time import monotonic
 
@@ -17,19 +17,12 @@ from quorate.lib.ocf import Log
 MAX_WAITING_MESSAGES = 1000
 
 
-@dataclass(frozen=True)
-class _LogEntry:
-    level: int
-    label: str
-    message: str
-
-
 class BackgroundLog(Log):
     """A log that a thread writes. While syslog or the file blocks, messages beyond MAX_WAITING_MESSAGES are dropped."""
 
     def __init__(self, name: str, environ: dict[str, str]) -> None:
         super().__init__(name, environ)
-        self._queue: Queue[_LogEntry | None] = Queue(MAX_WAITING_MESSAGES)
+        self._queue: Queue[tuple[int, str, str] | None] = Queue(MAX_WAITING_MESSAGES)
         self._thread = threading.Thread(target=self._run, name="log", daemon=True)
         self._thread.start()
 
@@ -41,11 +34,24 @@ class BackgroundLog(Log):
 
     def _write(self, level: int, label: str, message: str) -> None:
         with suppress(Full):
-            self._queue.put_nowait(_LogEntry(level, label, message))
+            self._queue.put_nowait((level, label, message))
 
     def _run(self) -> None:
         for entry in iter(self._queue.get, None):
-            super()._write(entry.level, entry.label, entry.message)
+            super()._write(*entry)
+
+
+class LogOnce:
+    """Passes each message to *write*, unless it is among the last different ones. Any thread may call it."""
+
+    def __init__(self, write: Callable[[str], None]) -> None:
+        self._write = write
+        self.recent: deque[str] = deque(maxlen=20)
+
+    def __call__(self, message: str) -> None:
+        if message not in self.recent:
+            self.recent.append(message)
+            self._write(message)
 
 
 class Tasks:

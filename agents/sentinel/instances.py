@@ -15,7 +15,7 @@ from quorate.agents.common.engine import Engine, Request
 from quorate.agents.network.haproxy import Haproxy
 from quorate.agents.network.memcached import Memcached
 from quorate.agents.sentinel.act import aliases
-from quorate.agents.sentinel.background import Tasks
+from quorate.agents.sentinel.background import LogOnce, Tasks
 from quorate.agents.sentinel.decide import readiness
 from quorate.agents.sentinel.decide.majority import Judgement
 from quorate.agents.sentinel.decide.reports import (
@@ -31,11 +31,12 @@ from quorate.agents.sentinel.decide.reports import (
 )
 from quorate.agents.sentinel.observe.configuration import Configuration
 from quorate.agents.sentinel.observe.members import LocalMember
-from quorate.agents.sentinel.observe.readiness_checks import CheckedInstance, create_agent
+from quorate.agents.sentinel.observe.readiness_checks import CheckedInstance
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.lib.ocf import Log
 from quorate.lib.ocf.agent import ActionContext, Agent
 from quorate.lib.ocf.daemon import Daemon
+from quorate.lib.ocf.readiness import ACTION
 from quorate.lib.ocf.watch_records import WatchRecord
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import OcfError
@@ -89,10 +90,22 @@ class Instances:
         self._caches: Mapping[str, int] = {}
         self._host = host
         self._log = log
+        self._log_once = LogOnce(log.error)
         self._load = load
         self._cluster = cluster
         self._tasks = Tasks(log)
         self._failing_peers: set[tuple[str, str]] = set()
+
+    def create_agent(self, record: WatchRecord, action: str) -> Agent | None:
+        """Return a new agent for *record*, or log why there is none. Each thread needs its own, for the deadline."""
+        context = ActionContext(
+            self._host, self._log, instance=record.instance, action=action, timeout=20, recurring=action == ACTION
+        )
+        try:
+            return self._load(record.agent).create(context, record.parameters)
+        except Exception as error:
+            self._log_once(f"{record.instance}: cannot run health checks, watching only the process: {error!r}")
+            return None
 
     # --- events
 
@@ -100,18 +113,14 @@ class Instances:
         """Begin to check the instance in *record*, if its agent has a readiness check."""
         name = record.instance
         self.forget(name)
-        try:
-            agent = create_agent(self._host, self._log, self._load(record.agent), record)
-        except Exception:
-            # The sentinel's health check fails to create the agent in the same way, and logs the error.
-            return
+        agent = self.create_agent(record, ACTION)
         if isinstance(agent, Memcached):
             self._caches = {**self._caches, name: agent.params.number("port")}
         if not isinstance(agent, Daemon) or not agent.readiness_interval:
             return
         instance = CheckedInstance(agent, self)
         self.checked = {**self.checked, name: instance}
-        second = create_agent(self._host, self._log, type(agent), record)
+        second = self.create_agent(record, ACTION)
         if isinstance(second, Clustered):
             second.gauges = agent.gauges
             self.members = {**self.members, name: LocalMember(second, lambda: self.on_change())}  # noqa: PLW0108

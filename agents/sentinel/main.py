@@ -15,24 +15,24 @@ from quorate.agents import registry
 from quorate.agents.sentinel import status
 from quorate.agents.sentinel.background import BackgroundLog
 from quorate.agents.sentinel.daemon import Sentinel
-from quorate.agents.sentinel.options import Options, parse_options
+from quorate.agents.sentinel.options import Options
 from quorate.agents.sentinel.server import SocketInUseError
-from quorate.lib.ocf import sentinel_client, watch_records
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.declare import RUN_DIR
+from quorate.lib.rc import OcfError
 from quorate.lib.system.attributes import ENVIRONMENT
 from quorate.lib.system.host import RealHost
 
 NAME = "quorate-sentinel"
-STATUS_TIMEOUT = 5.0
+REPLY_TIMEOUT = 5.0
 """Seconds for the connection to the daemon, and for each part of its reply."""
 
 
 def argument_parser() -> argparse.ArgumentParser:
-    """Return the command-line parser, from which the manual page is also generated. The daemon has its own options."""
+    """Return the command-line parser, from which the manual page is also generated."""
     parser = argparse.ArgumentParser(
         prog=NAME,
-        usage="%(prog)s {daemon [OPTION]... | status [--json] | clear-history}",
+        usage="%(prog)s {daemon RESOURCE [NAME=VALUE]... | status [--json] | clear-history}",
         allow_abbrev=False,
         description="The sentinel reports failed services to Pacemaker between monitors. Run it as root.",
         epilog="Exit code: 0 success, 1 the daemon cannot be reached or started, 2 wrong usage.",
@@ -43,7 +43,7 @@ def argument_parser() -> argparse.ArgumentParser:
         metavar="COMMAND",
         help="'status' shows the resources that the local sentinel watches, and its recent reports. "
         "'clear-history' ends the bans, and forgets the earlier cut-offs and evictions; run it on every node. "
-        "'daemon' runs in the foreground; the ocf:quorate:sentinel agent sets its options",
+        "'daemon' runs in the foreground; the ocf:quorate:sentinel agent passes its id and its parameters",
     )
     parser.add_argument("--json", action="store_true", help="print the status as JSON")
     return parser
@@ -66,21 +66,36 @@ def run(
     if given.json and given.command != "status":
         parser.error("--json applies only to status")
     if given.command == "daemon":
-        return _run_daemon(parse_options(remaining, run_dir=run_dir), load, path)
+        try:
+            options = Options(remaining, run_dir)
+        except OcfError as error:
+            parser.error(error.reason)
+        return _run_daemon(options, load, path)
     if remaining:
         parser.error(f"unrecognized arguments: {' '.join(remaining)}")
-    if given.command == "status":
-        return _show_status(run_dir + watch_records.SOCKET.removeprefix(RUN_DIR), as_json=given.json)
-    return _clear_history(run_dir)
-
-
-def _clear_history(run_dir: str) -> int:
-    reply = sentinel_client.ask(RealHost(), "clear-history", run_dir)
-    if reply != "ok":
-        advice = ": run this command as root" if os.geteuid() else ""
-        sys.stderr.write(f"{NAME}: the local sentinel has not confirmed the request{advice}\n")
+    try:
+        reply = _ask(given.command, f"{run_dir}/sentinel.sock")
+        if given.command == "status":
+            document = json.loads(reply)
+            sys.stdout.write(json.dumps(document, indent=2) + "\n" if given.json else status.table(document))
+        elif reply != b"ok\n":
+            raise ValueError(reply)
+    except OSError as error:
+        advice = ": run this command as root" if isinstance(error, PermissionError) else ""
+        reason = (error.strerror or str(error)).lower()
+        sys.stderr.write(f"{NAME}: cannot reach the local sentinel ({run_dir}/sentinel.sock: {reason}){advice}\n")
+        return 1
+    except ValueError:
+        sys.stderr.write(f"{NAME}: the local sentinel has returned an invalid reply\n")
         return 1
     return 0
+
+
+def _ask(request: str, socket: str) -> bytes:
+    with closing(RealHost().connect(socket, REPLY_TIMEOUT)) as connection:
+        connection.settimeout(REPLY_TIMEOUT)
+        connection.sendall(f"{request}\n".encode())
+        return b"".join(iter(lambda: connection.recv(65536), b""))
 
 
 def _run_daemon(options: Options, load: Callable[[str], type[Agent]], path: str) -> int:
@@ -104,23 +119,3 @@ def _run_daemon(options: Options, load: Callable[[str], type[Agent]], path: str)
         sentinel.close()
         log.info("Sentinel stopped")
         log.close()
-
-
-def _show_status(socket: str, *, as_json: bool) -> int:
-    """Print the status of the local sentinel and return the exit status."""
-    host = RealHost()
-    try:
-        with closing(host.connect(socket, STATUS_TIMEOUT)) as connection:
-            connection.settimeout(STATUS_TIMEOUT)
-            connection.sendall(b"status\n")
-            data = b"".join(iter(lambda: connection.recv(65536), b""))
-        document = json.loads(data)
-    except OSError as error:
-        reason = error.strerror or str(error)
-        sys.stderr.write(f"{NAME}: cannot reach the local sentinel ({socket}: {reason.lower()})\n")
-        return 1
-    except ValueError:
-        sys.stderr.write(f"{NAME}: the local sentinel returned invalid JSON\n")
-        return 1
-    sys.stdout.write(json.dumps(document, indent=2) + "\n" if as_json else status.table(document))
-    return 0

@@ -23,7 +23,7 @@ class Metrics(Collector):
     """The values for one scrape. The peers' readiness is left out, because they export it themselves.
 
     Attributes:
-        status: The result of :func:`quorate.agents.sentinel.status.document`.
+        status: The daemon's reply to the request ``status``.
         report_counts: The number of reported failures by resource id, also for those that are no longer watched.
         readings: The measurements of what can run out.
     """
@@ -42,14 +42,12 @@ class Metrics(Collector):
         yield from self._liveness()
         yield from self._readiness()
         yield from self._capacity()
-        causes = GaugeMetricFamily(
+        yield _gauge(
             "quorate_cause",
             "1 for each cause that this sentinel knows, with the code that quorate-status shows.",
-            labels=["code", "node", "subject"],
+            dict.fromkeys([*self._own_causes(), *self._causes_on_any_node()], 1),
+            labels=("code", "node", "subject"),
         )
-        for labels in sorted({*self._own_causes(), *self._causes_on_any_node()}):
-            causes.add_metric(labels, 1)
-        yield causes
 
     def _own_causes(self) -> Iterator[tuple[Code, str, str]]:
         node = self.status["node"]
@@ -86,53 +84,42 @@ class Metrics(Collector):
     def _capacity(self) -> Iterator[Metric]:
         readings = [entry for entry in self.readings if isinstance(entry, Reading)]
         for kind, rule in RULES.items():
-            gauge = GaugeMetricFamily(rule.metric, rule.documentation, labels=[rule.label] if rule.label else [])
-            values = {reading.subject: reading.value for reading in readings if reading.kind is kind}
-            for subject, value in sorted(values.items()):
-                gauge.add_metric([subject] if rule.label else [], value)
-            yield gauge
-        unmeasured = _resource_gauge("quorate_unmeasured", "1 if something that can run out was not measured.", "kind")
-        failures = {(entry.resource, entry.kind.value) for entry in self.readings if isinstance(entry, Unmeasured)}
-        for labels in sorted(failures):
-            unmeasured.add_metric(labels, 1)
-        yield unmeasured
+            values = {(each.subject,) if rule.label else (): each.value for each in readings if each.kind is kind}
+            yield _gauge(rule.metric, rule.documentation, values, labels=(rule.label,))
+        failures = {(each.resource, each.kind.value): 1 for each in self.readings if isinstance(each, Unmeasured)}
+        yield _gauge("quorate_unmeasured", "1 if something that can run out was not measured.", failures, "kind")
 
-    def _liveness(self) -> list[Metric]:
-        watched = _resource_gauge("quorate_sentinel_watched", "1 for the state of the watched process.", "state")
-        last_check = _resource_gauge("quorate_sentinel_last_check_seconds", "The age of the last check of the process.")
-        counts = dict(self.report_counts)
-        for entry in self.status["watched"]:
-            resource = entry["instance"]
-            counts.setdefault(resource, 0)
-            watched.add_metric([resource, entry["state"]], 1)
-            if entry["last_check"] is not None:
-                last_check.add_metric([resource], entry["last_check"])
+    def _liveness(self) -> Iterator[Metric]:
+        watched = self.status["watched"]
+        states = {(each["instance"], each["state"]): 1 for each in watched}
+        yield _gauge("quorate_sentinel_watched", "1 for the state of the watched process.", states, "state")
         reports = CounterMetricFamily(
             "quorate_sentinel_reports_total", "The failures that were reported to Pacemaker.", labels=["resource"]
         )
-        for resource, count in sorted(counts.items()):
+        for resource, count in sorted(self.report_counts.items()):
             reports.add_metric([resource], count)
-        stalls = CounterMetricFamily(
-            "quorate_sentinel_stalls_total",
-            "How often the sentinel was paused or starved of CPU.",
-            value=self.status["stalls"],
-        )
-        return [watched, reports, stalls, last_check]
+        yield reports
+        stalls = "How often the sentinel was paused or starved of CPU."
+        yield CounterMetricFamily("quorate_sentinel_stalls_total", stalls, value=self.status["stalls"])
+        ages = {(each["instance"],): each["last_check"] for each in watched if each["last_check"] is not None}
+        yield _gauge("quorate_sentinel_last_check_seconds", "The age of the last check of the process.", ages)
 
-    def _readiness(self) -> list[Metric]:
-        readiness = _resource_gauge("quorate_sentinel_readiness", "1 for the result of the readiness check.", "state")
-        withdrawn = _resource_gauge("quorate_sentinel_withdrawn", "1 while the instance is withdrawn from traffic.")
-        measured: dict[str, GaugeMetricFamily] = {}
-        own_reports = self.status["readiness"].get(self.status["node"], {})
-        for resource, report in sorted(own_reports.items()):
-            readiness.add_metric([resource, report["state"]], 1)
-            withdrawn.add_metric([resource], int(report["withdrawn"]))
-            for name, value in report["gauges"].items():
-                if name not in measured:
-                    measured[name] = _resource_gauge(f"quorate_{name}", "Measured by the service's readiness check.")
-                measured[name].add_metric([resource], value)
-        return [readiness, withdrawn, *measured.values()]
+    def _readiness(self) -> Iterator[Metric]:
+        reports = self.status["readiness"].get(self.status["node"], {}).items()
+        states = {(name, report["state"]): 1 for name, report in reports}
+        yield _gauge("quorate_sentinel_readiness", "1 for the result of the readiness check.", states, "state")
+        withdrawn = {(name,): int(report["withdrawn"]) for name, report in reports}
+        yield _gauge("quorate_sentinel_withdrawn", "1 while the instance is withdrawn from traffic.", withdrawn)
+        for gauge in sorted({gauge for _, report in reports for gauge in report["gauges"]}):
+            values = {(name,): report["gauges"][gauge] for name, report in reports if gauge in report["gauges"]}
+            yield _gauge(f"quorate_{gauge}", "Measured by the service's readiness check.", values)
 
 
-def _resource_gauge(name: str, documentation: str, *further_labels: str) -> GaugeMetricFamily:
-    return GaugeMetricFamily(name, documentation, labels=["resource", *further_labels])
+def _gauge(
+    name: str, documentation: str, values: Mapping[Any, float], *further: str, labels: Sequence[str] = ("resource",)
+) -> Metric:
+    """Return a gauge with the *labels* and the *further* ones. Each key of *values* is a tuple of their values."""
+    gauge = GaugeMetricFamily(name, documentation, labels=[*labels, *further])
+    for key, value in sorted(values.items()):
+        gauge.add_metric(key, value)
+    return gauge

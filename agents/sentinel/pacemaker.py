@@ -10,10 +10,12 @@ from quorate.lib.system.attributes import ENVIRONMENT
 from quorate.lib.system.cib import fencing_enabled, primitive_and_parents, unmanaged_reason
 from quorate.lib.system.host import RealHost, Result
 
-# The timeouts in seconds for reading the CIB, for reporting a failure, and for getting this node's name.
+# The timeouts in seconds for reading the CIB, for reporting a failure, for getting this node's name, and for nft.
 QUERY_TIMEOUT = 5.0
 REPORT_TIMEOUT = 10.0
 NAME_TIMEOUT = 5.0
+NFT_TIMEOUT = 3.0
+COMMAND_NOT_FOUND = 127
 
 PENDING_STATUS = "-1"
 CANCELLED_STATUS = "1"
@@ -58,13 +60,20 @@ class Cluster:
             raise OSError(result.last_line())
         return result.out
 
+    def load_rules(self, commands: str) -> None:
+        """Run the *commands* of nft. They may have secrets, so they are not on its command line. Raises OSError."""
+        result = self.run(["nft", "-f", "-"], NFT_TIMEOUT, stdin=commands)
+        if result.rc == COMMAND_NOT_FOUND:
+            raise OSError("nft is missing: install nftables")
+        if result.rc:
+            # The further lines quote the rule.
+            raise OSError(f"nft has exited with {result.rc}: " + result.err.partition("\n")[0])
+
     def node(self) -> str:
         """Return this node's name, cached after the first success. Raises OSError if ``crm_node`` fails."""
+        self._node = self._node or self.output(["crm_node", "--name"], NAME_TIMEOUT).strip()
         if not self._node:
-            result = self.run(["crm_node", "--name"], NAME_TIMEOUT)
-            if result.rc != 0 or not result.out.strip():
-                raise OSError(result.last_line())
-            self._node = result.out.strip()
+            raise OSError("crm_node has printed no name")
         return self._node
 
     def query(self) -> str:

@@ -92,20 +92,12 @@ def _remove_stale_socket(path: str) -> None:
             raise OSError(errno.EEXIST, "file exists and is not a socket", path)
     except FileNotFoundError:
         return
-    connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-    try:
-        connection.settimeout(1.0)
-        connection.connect(path)
-    except (ConnectionRefusedError, FileNotFoundError):
-        with suppress(FileNotFoundError):
-            os.unlink(path)
-        return
-    except OSError:
-        # The socket's backlog is full, so the process that owns the socket is hung but alive.
-        pass
-    finally:
-        connection.close()
-    raise SocketInUseError(path)
+    with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as connection:
+        # Any other error means that the socket's backlog is full, so its owner is hung but alive.
+        if connection.connect_ex(path) not in (errno.ECONNREFUSED, errno.ENOENT):
+            raise SocketInUseError(path)
+    with suppress(FileNotFoundError):
+        os.unlink(path)
 
 
 def listen_tcp(address: str, port: int) -> socket.socket:

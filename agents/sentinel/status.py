@@ -1,84 +1,16 @@
-"""Render the sentinel's status as JSON data or as a text table."""
+"""Show the sentinel's status as a text table."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Any
 
-from quorate.agents.sentinel.decide.state_machine import Incident, StateMachine
 from quorate.lib.table import aligned
 from quorate.lib.untrusted import printable
 
-VERSION = 1
-# Number of recent reports in the status.
-MAX_REPORTS = 20
-
-
-@dataclass
-class ReportEntry:
-    """An incident and its latest outcome. *at* is Unix time."""
-
-    at: float
-    incident: Incident
-    outcome: str = "pending"
-
-
-def document(
-    machine: StateMachine,
-    agents: dict[str, str],
-    entries: Sequence[ReportEntry],
-    *,
-    now: float,
-    pid: int,
-    node: str,
-    since: float,
-    readiness: dict[str, Any],
-) -> dict[str, Any]:
-    """Return the data for ``status --json``.
-
-    *agents* maps each instance to its agent, or to "" if it is watched through a pid file. *now* is monotonic time, and
-    *since* is the Unix time at which the sentinel started. In the result, ``last_check`` is an age in seconds.
-    *readiness* comes from :meth:`quorate.agents.sentinel.instances.Instances.document`.
-    """
-    watched = []
-    for instance, tracked in sorted(machine.instances.items()):
-        watched.append(
-            {
-                "instance": instance,
-                "agent": agents.get(instance, ""),
-                "pid": tracked.key.pid,
-                "state": machine.state(instance, now),
-                "failed_checks": tracked.failed_checks,
-                "detail": tracked.detail,
-                "last_check": None if tracked.checked_at is None else round(max(0.0, now - tracked.checked_at), 3),
-                "reports": machine.counts.get(instance, 0),
-            }
-        )
-    return {
-        "version": VERSION,
-        "pid": pid,
-        "node": node,
-        "since": round(since, 3),
-        "stalls": machine.stall_count,
-        "watched": watched,
-        "reports": [
-            {
-                "at": round(entry.at, 3),
-                "instance": entry.incident.key.instance,
-                "reason": entry.incident.reason,
-                "outcome": entry.outcome,
-            }
-            for entry in list(entries)[-MAX_REPORTS:]
-        ],
-        "reported": sum(machine.counts.values()),
-        "readiness": readiness,
-    }
-
 
 def table(status: dict[str, Any]) -> str:
-    """Render the result of :func:`document` as a text table."""
+    """Render the daemon's reply to the request ``status`` as a text table."""
 
     def format_time(seconds: float) -> str:
         return time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(seconds))

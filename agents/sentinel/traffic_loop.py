@@ -21,7 +21,7 @@ from quorate.agents.sentinel.act.bans import Blocker, Blocks
 from quorate.agents.sentinel.act.decisions import Decisions
 from quorate.agents.sentinel.act.lost_nodes import LostNodeHandler
 from quorate.agents.sentinel.address_keeper import AddressKeeper
-from quorate.agents.sentinel.background import Tasks
+from quorate.agents.sentinel.background import LogOnce, Tasks
 from quorate.agents.sentinel.decide import majority, readiness, rule
 from quorate.agents.sentinel.decide.reports import NEVER, WHOLE_NODE, EscalationStep, NodeReport, Situation
 from quorate.agents.sentinel.enforcer import Enforcer
@@ -63,12 +63,12 @@ class TrafficLoop:
         self._instances = instances
         self._cluster = cluster
         self._options = options
-        self._peers = options.peers
+        self._peers: Mapping[str, str] = options.peers
         self._wake_fd = os.eventfd(0, os.EFD_NONBLOCK | os.EFD_CLOEXEC)
         self._requests: deque[Callable[[], None]] = deque()
         self._thread = threading.Thread(target=self._run, name="traffic", daemon=True)
         self._is_closed = False
-        self._last_error = ""
+        self._log_once = LogOnce(log.error)
         self._tasks = Tasks(log, self.wake)
         self._blocker = Blocker(host, cluster, log, self._tasks)
         self._sampler = Sampler(cluster, log, options.time_scale)
@@ -314,11 +314,6 @@ class TrafficLoop:
                     self._log.warning(f"The majority withdraws {what}: {finding.evidence}")
         if before.findings and not view.findings:
             self._log.info("The majority no longer withdraws anything")
-
-    def _log_once(self, message: str) -> None:
-        if message != self._last_error:
-            self._last_error = message
-            self._log.error(message)
 
     # --- for other threads
 

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.agents.sentinel.act.addresses import UNREACHABLE
-from quorate.agents.sentinel.act.stand_in import STANDS_IN
+from quorate.agents.sentinel.act.node_attributes import STANDS_IN, UNREACHABLE
 from quorate.cib.generate.model import (
     Cib,
     Clone,

@@ -33,30 +33,41 @@ def interface_for(host: Host, address: str) -> str:
     wanted = int.from_bytes(packed, "big")
     best = ""
     longest = 0
-    for interface, network, prefix, flags in _ipv6_routes(host) if is_ipv6(address) else _ipv4_routes(host):
+    for interface, network, prefix, flags, _ in _ipv6_routes(host) if is_ipv6(address) else _ipv4_routes(host):
         host_bits = 8 * len(packed) - prefix
-        is_direct = not flags & (_RTF_GATEWAY | _RTF_REJECT)
+        # A sentinel that stands in for an IPv6 address has a copy of it on the loopback interface.
+        is_direct = not flags & (_RTF_GATEWAY | _RTF_REJECT) and interface not in ("lo", "*")
         if is_direct and prefix > longest and wanted >> host_bits == network >> host_bits:
             best = interface
             longest = prefix
     return best
 
 
-def _ipv4_routes(host: Host) -> Iterator[tuple[str, int, int, int]]:
-    """Yield (interface, network, prefix length, flags)."""
-    for interface, destination, _, flags, _, _, _, mask, *_ in _rows(host, "/proc/net/route")[1:]:
+def default_gateways(host: Host, interface: str, *, ipv6: bool) -> list[str]:
+    """Return the gateways of the default routes through *interface*."""
+    return [
+        _socket.inet_ntop(_socket.AF_INET6 if ipv6 else _socket.AF_INET, gateway)
+        for name, _, prefix, flags, gateway in (_ipv6_routes(host) if ipv6 else _ipv4_routes(host))
+        if name == interface and not prefix and flags & _RTF_GATEWAY
+    ]
+
+
+def _ipv4_routes(host: Host) -> Iterator[tuple[str, int, int, int, bytes]]:
+    """Yield (interface, network, prefix length, flags, gateway)."""
+    for interface, destination, gateway, flags, _, _, _, mask, *_ in _rows(host, "route")[1:]:
         network = int.from_bytes(bytes.fromhex(destination), sys.byteorder)
-        yield interface, network, int(mask, 16).bit_count(), int(flags, 16)
+        yield interface, network, int(mask, 16).bit_count(), int(flags, 16), int(gateway, 16).to_bytes(4, sys.byteorder)
 
 
-def _ipv6_routes(host: Host) -> Iterator[tuple[str, int, int, int]]:
-    """Yield (interface, network, prefix length, flags). A route can lack an interface."""
-    for destination, prefix, _, _, _, _, _, _, flags, *interface in _rows(host, "/proc/net/ipv6_route"):
-        yield "".join(interface), int(destination, 16), int(prefix, 16), int(flags, 16)
+def _ipv6_routes(host: Host) -> Iterator[tuple[str, int, int, int, bytes]]:
+    """Yield (interface, network, prefix length, flags, gateway). A route can lack an interface."""
+    for destination, prefix, _, _, gateway, _, _, _, flags, *interface in _rows(host, "ipv6_route"):
+        yield "".join(interface), int(destination, 16), int(prefix, 16), int(flags, 16), bytes.fromhex(gateway)
 
 
-def _rows(host: Host, path: str) -> list[list[str]]:
+def _rows(host: Host, table: str) -> list[list[str]]:
     try:
-        return [line.split() for line in host.files.read(path).decode(errors="replace").splitlines()]
+        text = host.files.read(f"/proc/thread-self/net/{table}").decode(errors="replace")
     except FileNotFoundError:
         return []
+    return [line.split() for line in text.splitlines()]

@@ -26,7 +26,7 @@ from quorate.admin.commands import COMMANDS
 from quorate.agents.openstack.http_service import HttpService
 from quorate.agents.openstack.rpc import RpcService
 from quorate.agents.registry import AGENTS, BY_NAME, CLASSES, SERVICE_CLASSES, load
-from quorate.agents.sentinel.act.health_lease import LEASE, HealthLeases
+from quorate.agents.sentinel.watch.health_lease import LEASE, HealthLeases
 from quorate.lib.ocf.watch_records import SOCKET, read
 from quorate.lib.system.host import RealHost
 from tests.support.agent_matrices import slow_if_alike

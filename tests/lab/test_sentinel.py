@@ -11,8 +11,7 @@ import pytest
 
 from quorate.agents.sentinel.act.bans import LIST_BLOCKS, lost_addresses
 from quorate.agents.sentinel.act.client_resets import TABLE
-from quorate.agents.sentinel.act.reporter import OutcomeKind
-from quorate.agents.sentinel.decide.state_machine import PROCESS_EXITED
+from quorate.agents.sentinel.decide.failures import PROCESS_EXITED, REPORTED
 from quorate.cib.canonical.exact import difference
 from quorate.lab.docker.lab import Lab
 from quorate.lab.faults.firewall import Drops, dropping
@@ -68,7 +67,7 @@ def assert_crash_is_reported(lab: Lab, victim: Target, node: str) -> None:
         ]
         print(observed, reports)
         sentinels.await_watching(lab, [node], [victim.name])
-        if [(each.reason, each.outcome) for each in reports] == [(PROCESS_EXITED, OutcomeKind.REPORTED)]:
+        if [(each.reason, each.outcome) for each in reports] == [(PROCESS_EXITED, REPORTED)]:
             return
     pytest.fail(f"the sentinel did not report either crash: {reports}")
 

@@ -10,7 +10,6 @@ import subprocess
 import sys
 from pathlib import Path
 
-from quorate.agents.sentinel.decide.state_machine import ProcessKey
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.ocf.declare import Parameter
@@ -169,8 +168,8 @@ class Node:
         new.write_text(cib(*[(name, operations) for name in names], **settings))
         new.rename(self.cib_file)
 
-    def start(self, *options: str, wait: bool = True, prelude: str = "") -> subprocess.Popen[bytes]:
-        """Start the daemon with *options*. Its process first runs the Python code *prelude*."""
+    def start(self, *parameters: str, wait: bool = True, prelude: str = "") -> subprocess.Popen[bytes]:
+        """Start the daemon of the resource "s" with *parameters*. Its process first runs the Python code *prelude*."""
         corosync_conf = self.bin / "corosync.conf"
         corosync_conf.write_text("key: shared by all test nodes\n")
         code = (
@@ -186,7 +185,7 @@ class Node:
             f"sys.exit(run(sys.argv[1:], load, run_dir={str(self.run)!r}, path={str(self.bin)!r}))\n"
         )
         daemon = subprocess.Popen(
-            [sys.executable, "-IS", "-c", code, "daemon", *options],
+            [sys.executable, "-IS", "-c", code, "daemon", "s", *parameters],
             env={"HA_logfile": str(self.log), "PATH": "/usr/bin:/bin"},
         )
         self.children.append(daemon)
@@ -200,10 +199,10 @@ class Node:
         self.children.append(child)
         return child
 
-    def key(self, instance: str, pid: int) -> ProcessKey:
+    def start_time(self, pid: int) -> int:
         process = read_process(self.host, pid)
         assert process is not None
-        return ProcessKey(instance, pid, process.start)
+        return process.start
 
     def register(self, instance: str, pid: int, *, notify: bool = True, start: int = 0, **parameters: str) -> None:
         """Write a watch record, as an agent does after a start."""
@@ -211,7 +210,7 @@ class Node:
         for directory in (self.run, self.records):
             directory.chmod(0o700)
         agent = "disk-agent" if "hung" in parameters else "http-agent"
-        record = WatchRecord(instance, agent, pid, start=start or self.key(instance, pid).start, parameters=parameters)
+        record = WatchRecord(instance, agent, pid, start=start or self.start_time(pid), parameters=parameters)
         self.host.files.write(f"{self.records}/{instance}", record.encode())
         if notify:
             assert self.request(f"watch {instance}") == "ok\n"

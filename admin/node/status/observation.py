@@ -147,7 +147,7 @@ class AddressTest:
 
 @dataclass(frozen=True)
 class ReportedFailure:
-    """A sentinel's report to Pacemaker. *outcome* begins with a :class:`.reporter.OutcomeKind`, or is ``pending``."""
+    """A sentinel's report to Pacemaker. *outcome* is ``pending``, ``reported``, or why it was not reported."""
 
     instance: str
     reason: str
@@ -156,7 +156,7 @@ class ReportedFailure:
 
 @dataclass(frozen=True)
 class SentinelStatus:
-    """The parts of a sentinel's status that are used here. See :func:`quorate.agents.sentinel.status.document`."""
+    """The parts of a sentinel's status that are used here. See :mod:`quorate.agents.sentinel.daemon`."""
 
     node: str = ""
     readiness: dict[str, dict[str, Readiness]] = field(default_factory=dict)

@@ -32,7 +32,7 @@ from quorate.agents import capacity, registry
 from quorate.agents.common.clustered import Clustered
 from quorate.agents.network.dns_alias import Alias, DnsAlias
 from quorate.agents.network.haproxy import Haproxy
-from quorate.agents.sentinel.act.reporter import OutcomeKind
+from quorate.agents.sentinel.decide.failures import REPORTED
 from quorate.agents.sentinel.decide.reports import READY, UNKNOWN
 from quorate.lib.cluster import crm_mon, stranded
 from quorate.lib.errors import Failed, Problem
@@ -227,7 +227,7 @@ def _observation_of(overview: _Results) -> Observation:
     """Return what Pacemaker and the sentinel have answered."""
     view = overview.get(_PACEMAKER)
     sentinel = overview.get(_SENTINEL, SentinelStatus())
-    reports = [report for report in sentinel.reports if report.outcome.startswith(OutcomeKind.REPORTED)]
+    reports = [report for report in sentinel.reports if report.outcome == REPORTED]
     observation = Observation(
         sentinel.node,
         readiness=sentinel.readiness,

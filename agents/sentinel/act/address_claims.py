@@ -15,9 +15,9 @@ import socket
 import struct
 from collections.abc import Collection, Mapping
 from ipaddress import ip_address
-from time import monotonic
 
-from quorate.agents.sentinel.observe.floating_addresses import FloatingAddress, HeldAddress, held_addresses
+from quorate.agents.sentinel.background import LogOnce
+from quorate.agents.sentinel.observe.floating_addresses import FloatingAddress, held_addresses
 from quorate.agents.sentinel.observe.links import BROADCAST
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.lib.ocf import Log
@@ -27,11 +27,7 @@ from quorate.lib.system.addresses import is_ipv6
 TABLE = "quorate_claims"
 CLAIM_LIFETIME = 4
 """Seconds for which a node obeys a claim. This is long enough to bridge a 2 s stall of the sender."""
-CHECK_INTERVAL = 30.0
-"""Seconds until rules that failed to load, or that a firewall has flushed, are loaded again."""
-COMMAND_TIMEOUT = 2.0
 
-_COMMAND_NOT_FOUND = 127
 _FAMILIES = {"netdev": nftables.NFPROTO_NETDEV, "inet": nftables.NFPROTO_INET}
 _ETHERTYPE_ARP = 0x0806
 # RFC 826: Ethernet, IPv4, the lengths of their addresses, and "request".
@@ -45,17 +41,14 @@ _NONCE_OPTION = b"\x0e\x01"
 class AddressClaims:
     """Loads the rules with which *node* obeys its peers' claims to a floating address, and sends this node's claims.
 
-    No method raises, and a lasting error is logged once.
+    The methods raise OSError if a command fails.
     """
 
     def __init__(self, cluster: Cluster, log: Log, node: str) -> None:
         self._cluster = cluster
-        self._log = log
+        self._warn = LogOnce(log.warning)
         self._node = node
         self._interfaces: dict[str, tuple[str, int]] = {}
-        self._is_loaded = False
-        self._check_at = 0.0
-        self._warnings: set[str] = set()
 
     def prepare(self, addresses: Collection[FloatingAddress]) -> None:
         """Load the rules for *addresses*. This runs ``nft`` only if they have changed or the rules are missing."""
@@ -63,26 +56,10 @@ class AddressClaims:
         indexes = {name: index for index, name in socket.if_nameindex()}
         names = {address.ip: address.interface() for address in addresses}
         interfaces = {ip: (name, indexes[name]) for ip, name in names.items() if name in indexes}
-        now = monotonic()
-        is_unchanged = interfaces == self._interfaces
-        if is_unchanged and (not interfaces or now < self._check_at):
-            return
-        self._check_at = now + CHECK_INTERVAL
-        if (
-            is_unchanged
-            and self._is_loaded
-            and all(nftables.snapshot(TABLE, _FAMILIES[_family(ip)]) for ip in interfaces)
-        ):
-            return
-        self._interfaces = interfaces
-        commands = _commands({ip: names[ip] for ip in interfaces}, self._node)
-        result = self._cluster.run(["nft", "; ".join(commands)], COMMAND_TIMEOUT)
-        self._is_loaded = result.rc == 0
-        if result.rc == _COMMAND_NOT_FOUND:
-            self._warn("nft is missing, so new clients can reach this node while it is lost: install nftables")
-        elif result.rc:
-            cause = result.err.partition("\n")[0] or result.last_line()
-            self._warn(f"Cannot change the nftables tables {TABLE}: {cause}")
+        is_loaded = all(nftables.snapshot(TABLE, _FAMILIES[_family(ip)]) for ip in interfaces)
+        if interfaces != self._interfaces or not is_loaded:
+            self._cluster.load_rules("\n".join(_commands({ip: names[ip] for ip in interfaces}, self._node)))
+            self._interfaces = interfaces
 
     def announce(self, addresses: Collection[FloatingAddress], lost: Collection[str]) -> None:
         """Tell the *lost* nodes to stop advertising those of the floating *addresses* that this host now has.
@@ -92,7 +69,7 @@ class AddressClaims:
         """
         if not addresses or not lost:
             return
-        for address in self._held({address.ip for address in addresses}) or ():
+        for address in held_addresses(self._cluster, {address.ip for address in addresses}):
             for node in lost:
                 self._claim(address.ip, address.interface, node)
 
@@ -119,21 +96,8 @@ class AddressClaims:
 
         An eviction can also end the sentinel, and the evicted node must still obey its peers' claims.
         """
-        if self._is_loaded and self._held(self._interfaces) == []:
+        if self._interfaces and not held_addresses(self._cluster, self._interfaces):
             self.prepare(())
-
-    def _held(self, ips: Collection[str]) -> list[HeldAddress] | None:
-        """Return those of *ips* that are on an Ethernet interface, or None if that is unknown."""
-        try:
-            return held_addresses(self._cluster, ips)
-        except OSError as error:
-            self._warn(f"Cannot list this node's addresses: {error}")
-            return None
-
-    def _warn(self, message: str) -> None:
-        if message not in self._warnings:
-            self._warnings.add(message)
-            self._log.warning(message)
 
 
 def _marker(node: str) -> bytes:

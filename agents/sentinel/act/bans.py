@@ -192,10 +192,10 @@ class Blocker:
             self._flush(cache)
             if cache in self._unflushed:
                 self._log.warning(f"The cache on {cache[0]} may have stale entries. It is emptied once it answers.")
-        result = self._cluster.run(["nft", "-f", "-"], COMMAND_TIMEOUT, stdin=ruleset(blocks))
-        self.attempted = blocks
-        if result.rc:
-            raise OSError(result.err.partition("\n")[0] or result.last_line())
+        try:
+            self._cluster.load_rules(ruleset(blocks))
+        finally:
+            self.attempted = blocks
         self._loaded = blocks
         self._renew_at = time.monotonic() + LEASE / 5
 

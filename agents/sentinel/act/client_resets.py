@@ -28,7 +28,6 @@ LIFETIME = 3
 """Seconds for which a node keeps resetting its clients' connections after a peer's last request to do so."""
 PERIOD = 30.0
 """Seconds after which the secret changes. A secret is also accepted in the period before and after its own."""
-COMMAND_TIMEOUT = 3.0
 
 
 class ClientResets:
@@ -60,13 +59,7 @@ class ClientResets:
             return
         # Unlike a deletion, a flush keeps the sets' elements, so that a new secret does not interrupt the resets.
         clear = "flush" if rules and self._loaded else "delete"
-        # The rules contain secrets, so they must not be passed to nft on its command line.
-        commands = f"add table inet {TABLE}\n{clear} table inet {TABLE}\n{rules}"
-        result = self._cluster.run(["nft", "-f", "-"], COMMAND_TIMEOUT, stdin=commands)
-        if result.rc:
-            # The further lines quote the rule, with its secret.
-            cause = result.err.partition("\n")[0]
-            raise OSError(f"nft has refused the table {TABLE} with the exit code {result.rc}: {cause}")
+        self._cluster.load_rules(f"add table inet {TABLE}\n{clear} table inet {TABLE}\n{rules}")
         self._loaded = rules
 
     def send(self, sock: socket.socket, node: str, address: str, service: str, stamp: Stamp) -> None:

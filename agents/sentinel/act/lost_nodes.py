@@ -14,6 +14,7 @@ from xml.etree import ElementTree
 
 from quorate.agents.sentinel.act import aliases
 from quorate.agents.sentinel.act.bans import LOST_NODE_BLOCK, Endpoints
+from quorate.agents.sentinel.background import LogOnce
 from quorate.agents.sentinel.observe.membership import MembershipView
 from quorate.agents.sentinel.observe.membership import views as corosync_views
 from quorate.agents.sentinel.pacemaker import Cluster, node_names, unclean_nodes
@@ -68,7 +69,7 @@ class LostNodeHandler:
         self._blocks: Mapping[int, tuple[Endpoints, float]] = {}
         self._cluster = cluster
         self._log = log
-        self._last_error = ""
+        self._log_once = LogOnce(log.error)
 
     def start(self) -> None:
         """Start following the membership in a background thread."""
@@ -102,11 +103,9 @@ class LostNodeHandler:
                     self._on_membership(view.nodes)
                 else:
                     self._set_lost({})
-                self._last_error = ""
+                self._log_once.recent.clear()
         except (OSError, ElementTree.ParseError) as error:
-            if str(error) != self._last_error:
-                self._last_error = str(error)
-                self._log.error(f"Cannot handle membership changes, will retry: {error}")
+            self._log_once(f"Cannot handle membership changes, will retry: {error}")
         # Without notifications, the return of a node would go unnoticed, so no node stays marked as lost.
         self._set_lost({})
         self._set_absent({})

@@ -11,16 +11,8 @@ from collections.abc import Collection
 
 from quorate.agents.sentinel.observe.floating_addresses import FloatingAddress
 from quorate.agents.sentinel.pacemaker import Cluster
-from quorate.lib.ocf.declare import NodeAttribute
 from quorate.lib.system.addresses import is_ipv6
 
-STANDS_IN = NodeAttribute(
-    "quorate-stands-in-{id}",
-    purpose="This node's sentinel answers for a floating address whose holder is withdrawn. The name ends with that "
-    "address. This attribute is in the CIB, where a location rule makes Pacemaker move the address here.",
-    lifetime="Until Pacemaker has moved the address.",
-    if_lost="Pacemaker may choose another node, which closes the clients' connections once more.",
-)
 LIFETIME = 4
 """Seconds until the kernel deletes this node's copy of a floating address, unless the copy is renewed."""
 COMMAND_TIMEOUT = 2.0
@@ -37,9 +29,6 @@ class Copies:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self._interfaces: dict[str, str] = {}
-        # By IP address, whether this process has set or deleted the attribute STANDS_IN. For an address that is missing
-        # here, the attribute is unknown, because an earlier sentinel may have set it.
-        self._published: dict[str, bool] = {}
 
     @property
     def exist(self) -> bool:
@@ -60,18 +49,6 @@ class Copies:
             lifetime = ("valid_lft", str(LIFETIME), "preferred_lft", "0")
             argv = ["ip", "address", "replace", _with_prefix(address.ip), "dev", interface, *lifetime]
             self._cluster.output(argv, COMMAND_TIMEOUT)
-
-    def is_published(self, wanted: dict[str, bool]) -> bool:
-        """Return whether this process has set or deleted each address's attribute STANDS_IN as *wanted* says."""
-        return wanted.items() <= self._published.items()
-
-    def publish(self, wanted: dict[str, bool]) -> None:
-        """Tell Pacemaker for which of the IP addresses in *wanted* this node stands in."""
-        for ip, stands_in in wanted.items() - self._published.items():
-            self._published.pop(ip, None)
-            change = ["--update", "1"] if stands_in else ["--delete"]
-            self._cluster.output(["attrd_updater", "--name", STANDS_IN.name(ip), *change], COMMAND_TIMEOUT)
-            self._published[ip] = stands_in
 
 
 def _with_prefix(ip: str) -> str:

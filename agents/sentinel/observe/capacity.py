@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from quorate.agents.capacity import Reading, Unmeasured, measure
 from quorate.agents.sentinel.background import Tasks
 from quorate.lib.ocf import Log
-from quorate.lib.ocf.agent import ActionContext, Agent
+from quorate.lib.ocf.agent import Agent
 from quorate.lib.ocf.watch_records import WatchRecord
 
 if TYPE_CHECKING:
@@ -17,21 +17,17 @@ if TYPE_CHECKING:
 
 # Seconds for which the readings are cached.
 LIFETIME = 120.0
-# The total timeout in seconds of the programs and queries that take the readings.
-TIMEOUT = 20.0
 
 
 class Capacity:
     """Caches the capacity readings for the metrics.
 
-    A thread renews the readings after a scrape, so that a hung disk cannot block the event loop. *load* returns the
-    agent class for an agent name.
+    A thread renews the readings after a scrape, so that a hung disk cannot block the event loop.
     """
 
-    def __init__(self, host: Host, log: Log, load: Callable[[str], type[Agent]]) -> None:
+    def __init__(self, host: Host, log: Log, create_agent: Callable[[WatchRecord, str], Agent | None]) -> None:
         self._host = host
-        self._log = log
-        self._load = load
+        self._create_agent = create_agent
         self._readings: list[Reading | Unmeasured] = []
         self._instances: set[str] = set()
         self._expires = 0.0
@@ -48,11 +44,5 @@ class Capacity:
     def _read(self, records: Mapping[str, WatchRecord]) -> None:
         self._instances = set(records)
         self._expires = self._host.clock.monotonic() + LIFETIME
-        agents = []
-        for record in records.values():
-            context = ActionContext(self._host, self._log, instance=record.instance, action="metrics", timeout=TIMEOUT)
-            try:
-                agents.append(self._load(record.agent).create(context, record.parameters))
-            except Exception as error:
-                self._log.warning(f"{record.instance}: cannot load its agent for the metrics: {error}")
-        self._readings = list(measure(agents))
+        agents = (self._create_agent(record, "metrics") for record in records.values())
+        self._readings = list(measure([agent for agent in agents if agent]))

@@ -10,6 +10,7 @@ from xml.etree import ElementTree
 
 from quorate.agents.capacity import last_backup
 from quorate.agents.network.steering import steered_services
+from quorate.agents.sentinel.background import LogOnce
 from quorate.agents.sentinel.observe.floating_addresses import floating_addresses
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.lib.ocf import Log
@@ -70,14 +71,13 @@ class Configuration:
     def __init__(self, host: Host, log: Log, cluster: Cluster) -> None:
         self.settings = Settings(ElementTree.Element("cib"))
         self._host = host
-        self._log = log
+        self._log_once = LogOnce(log.error)
         self._cluster = cluster
         self._lock = threading.Lock()
         self._version: tuple[int, int] | None = None
         self._expires = 0.0
         self._reader: threading.Thread | None = None
         self._wait_until = 0.0
-        self._has_logged = False
 
     def refresh(self) -> None:
         """Begin to read the CIB in the background, if it may have changed."""
@@ -115,6 +115,5 @@ class Configuration:
                 # in maintenance. If that file is unreadable too, keep the old settings.
                 with suppress(OSError, ElementTree.ParseError):
                     self.settings = Settings(ElementTree.fromstring(self._host.files.read(CIB_FILE)))
-            elif not self._has_logged:
-                self._has_logged = True
-                self._log.error(f"Cannot get the local node name: {error}")
+            else:
+                self._log_once(f"Cannot get the local node name: {error}")

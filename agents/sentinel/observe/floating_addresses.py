@@ -9,8 +9,9 @@ from dataclasses import dataclass
 from ipaddress import ip_address
 from xml.etree.ElementTree import Element
 
-from quorate.agents.sentinel.observe.routes import routed_interface
 from quorate.agents.sentinel.pacemaker import Cluster
+from quorate.lib.system.host import RealHost
+from quorate.lib.system.interfaces import interface_for
 
 COMMAND_TIMEOUT = 2.0
 _ADDRESS_GROUPS = 0x10 | 0x100
@@ -28,7 +29,7 @@ class FloatingAddress:
 
     def interface(self) -> str:
         """Return the interface on which this node would configure the address, or ""."""
-        return self.nic or routed_interface(self.ip)
+        return self.nic or interface_for(RealHost(), self.ip)
 
 
 def floating_addresses(cib: Element) -> tuple[FloatingAddress, ...]:

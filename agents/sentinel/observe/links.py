@@ -3,8 +3,6 @@
 A node needs no address of its own there, so the sentinels broadcast signed Ethernet frames. Each heartbeat has a
 sequence number, and acknowledges those of the peers. A new acknowledgement proves that both directions work. A replayed
 frame proves nothing, and the clocks need not agree.
-
-Each node also pings its default gateway on those interfaces, through which most clients come.
 """
 
 from __future__ import annotations
@@ -19,10 +17,10 @@ from dataclasses import dataclass
 from time import monotonic, time_ns
 
 from quorate.agents.common.engine import Request
+from quorate.agents.sentinel.background import LogOnce
 from quorate.agents.sentinel.decide.reports import Target
 from quorate.agents.sentinel.observe.floating_addresses import FloatingAddress
-from quorate.agents.sentinel.observe.pings import PingSocket
-from quorate.agents.sentinel.observe.routes import default_gateways
+from quorate.agents.sentinel.observe.gateway import Gateway
 from quorate.lib.ocf import Log
 from quorate.lib.system.addresses import is_ipv6
 
@@ -34,7 +32,6 @@ TIMEOUT = 3.25
 
 The time is longer than a host's stall of 2 s plus one round of heartbeats (1 s).
 """
-GATEWAY_TIMEOUT = 1.25
 ROUND_INTERVAL = 0.9
 HANDSHAKE_TIME = 2.0
 """Extra seconds that a peer gets for its first answer, before its link counts as failed."""
@@ -56,7 +53,7 @@ class Links:
     """The link probes of *node*. Not thread-safe. They are disabled without Corosync's *key*, which signs them."""
 
     def __init__(self, log: Log, key: bytes, node: str) -> None:
-        self._log = log
+        self._warn = LogOnce(log.warning)
         self._key = hmac.digest(key, b"quorate links", "sha256") if key else b""
         self._node = node
         # Start from the clock, so that the sequence numbers keep rising after a restart of the sentinel.
@@ -65,8 +62,9 @@ class Links:
         self._refresh_at = 0.0
         self._interface_by_subject: dict[str, str] = {}
         self._probes: dict[str, _Probe] = {}
-        self._gateways: dict[str, _Gateway] = {}
-        self._problems: set[str] = set()
+        self._pings: dict[str, Gateway] = {}
+        # Whether each gateway that has ever answered still does, by a name like "gateway of link eth1".
+        self.gateways: dict[str, bool] = {}
         self._delays: dict[Target, float] = {}
         self._round_at = 0.0
 
@@ -75,7 +73,7 @@ class Links:
         if monotonic() >= self._round_at:
             self._round_at = monotonic() + ROUND_INTERVAL
             results = self.observe(addresses, peers)
-            results |= {(subject, self._node): answers for subject, answers in self.gateways().items()}
+            results |= {(subject, self._node): answers for subject, answers in self.gateways.items()}
             self._delays = {
                 Target(node, subject, Request.HEARTBEAT): 0.0 if works else math.inf
                 for (subject, node), works in results.items()
@@ -105,19 +103,12 @@ class Links:
         others = [peer for peer in peers if peer != self._node]
         for probe in self._probes.values():
             probe.run(others, self._sequence, now)
-        for gateway in self._gateways.values():
-            gateway.run(now)
+        self._ping_gateways(now)
         view = {}
         for subject, interface in self._interface_by_subject.items():
             if interface in self._probes:
                 view.update(self._probes[interface].view(subject, now))
         return view
-
-    def gateways(self) -> dict[str, bool]:
-        """Return whether each gateway that has ever answered still does, by a name like "gateway of link eth1"."""
-        return {
-            subject: gateway.is_reachable for subject, gateway in self._gateways.items() if gateway.has_ever_answered
-        }
 
     def close(self) -> None:
         """Close the sockets."""
@@ -134,30 +125,26 @@ class Links:
         self._interface_by_subject = interfaces
         for unused in self._probes.keys() - interfaces.values():
             self._probes.pop(unused).close()
-        problems = set()
         for subject, interface in interfaces.items():
             try:
                 self._attach(interface)
             except OSError as error:
-                problems.add(f"Cannot test the {subject}: {error}")
-        for problem in sorted(problems - self._problems):
-            self._log.warning(problem)
-        self._problems = problems
-        self._refresh_gateways()
+                self._warn(f"Cannot test the {subject}: {error}")
 
-    def _refresh_gateways(self) -> None:
+    def _ping_gateways(self, now: float) -> None:
         wanted = {}
         for address in self._addresses:
-            link = f"link {address.nic or address.ip}"
+            link, ipv6 = f"link {address.nic or address.ip}", is_ipv6(address.ip)
             if self._interface_by_subject[link] in self._probes:
-                ipv6 = is_ipv6(address.ip)
                 wanted[f"{'IPv6 ' if ipv6 else ''}gateway of {link}"] = (self._interface_by_subject[link], ipv6)
-        for unused in self._gateways.keys() - wanted.keys():
-            self._gateways.pop(unused).close()
+        for unused in self._pings.keys() - wanted.keys():
+            self._pings.pop(unused).socket.close()
+        self.gateways = {}
         for subject, (interface, ipv6) in wanted.items():
-            if subject not in self._gateways:
-                self._gateways[subject] = _Gateway(ipv6=ipv6)
-            self._gateways[subject].interface = interface
+            if subject not in self._pings:
+                self._pings[subject] = Gateway(ipv6=ipv6)
+            if (answers := self._pings[subject].ping(interface, now)) is not None:
+                self.gateways[subject] = answers
 
     def _attach(self, interface: str) -> None:
         if not self._key:
@@ -264,37 +251,6 @@ class _Probe:
         self._heard.update(heard)
         if foreign >= FLOOD:
             self._flooded_until = now + TIMEOUT
-
-
-class _Gateway:
-    """The pings to the default gateway on *interface*. Raises OSError if raw sockets are not allowed.
-
-    Attributes:
-        has_ever_answered: A router that never answers pings says nothing about the clients' traffic.
-        is_reachable: There is a default route, and its gateway has answered within GATEWAY_TIMEOUT.
-    """
-
-    def __init__(self, *, ipv6: bool) -> None:
-        self.interface = ""
-        self.has_ever_answered = False
-        self.is_reachable = False
-        self._ipv6 = ipv6
-        self._pings = PingSocket(ipv6=ipv6)
-        self._answered_at = float("-inf")
-
-    def run(self, now: float) -> None:
-        """Read the answers, and send the next ping. A failure to send shows as a missing answer."""
-        if self._pings.has_answer():
-            self.has_ever_answered = True
-            self._answered_at = now
-        self.is_reachable = now - self._answered_at <= GATEWAY_TIMEOUT
-        with suppress(OSError, ValueError):
-            self._pings.socket.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, self.interface.encode())
-            for gateway in default_gateways(self.interface, ipv6=self._ipv6):
-                self._pings.send(gateway)
-
-    def close(self) -> None:
-        self._pings.socket.close()
 
 
 def _waiting_frames(sock: socket.socket) -> Iterator[bytes]:

@@ -11,6 +11,7 @@ from collections.abc import Hashable, Mapping
 from dataclasses import dataclass, field
 
 from quorate.agents.common.engine import Probe
+from quorate.agents.sentinel.background import LogOnce
 from quorate.agents.sentinel.decide.reports import Target
 from quorate.agents.sentinel.decide.rule import LATE, WINDOW
 from quorate.lib.ocf import Log
@@ -58,7 +59,7 @@ class Prober:
 
     def __init__(self, plan: Plan, name: str, log: Log, proven: set[Hashable]) -> None:
         self.plan = plan
-        self._log = log
+        self._log_once = LogOnce(log.error)
         self._proven = proven
         self._sent_at: float | None = None
         self._last: tuple[float, float] | None = None
@@ -104,7 +105,6 @@ class Prober:
     def _run(self) -> None:
         # Spread out the requests that cost the server CPU time. Cheap requests start together, which saves wake-ups.
         self._pause(random.uniform(0, self.plan.interval - INTERVAL))
-        last_error = ""
         while not self._is_closed:
             pause = RETRY_INTERVAL
             try:
@@ -119,9 +119,7 @@ class Prober:
                     pause = INTERVAL
             except Exception as error:
                 self._last, self._is_refused = None, False
-                if repr(error) != last_error:
-                    last_error = repr(error)
-                    self._log.error(f"The probe '{threading.current_thread().name}' has failed: {last_error}")
+                self._log_once(f"The probe '{threading.current_thread().name}' has failed: {error!r}")
             self._sent_at = None
             if not self._is_closed:
                 self._pause(UNPROVEN_INTERVAL if self._is_unproven() else pause)

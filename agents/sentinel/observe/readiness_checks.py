@@ -6,25 +6,21 @@ import math
 import threading
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from quorate.agents.common.clustered import Clustered
 from quorate.agents.openstack.http_service import HttpService
+from quorate.agents.sentinel.background import LogOnce
 from quorate.agents.sentinel.decide.readiness import Tracker
 from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, InstanceReport, Member, ReadinessVerdict
 from quorate.agents.sentinel.decide.rule import LATE
-from quorate.lib.ocf import Log, readiness
-from quorate.lib.ocf.agent import ActionContext, Agent
+from quorate.lib.ocf import readiness
 from quorate.lib.ocf.daemon import Daemon
-from quorate.lib.ocf.watch_records import WatchRecord
 from quorate.lib.probes.mysql import LoginRefused
 from quorate.lib.probes.tcp import HealthCheckError
 from quorate.lib.rc import OcfError
 from quorate.lib.redact import redact
 from quorate.lib.system.deadline import Deadline
-
-if TYPE_CHECKING:
-    from quorate.lib.system.host import Host
 
 MIN_PAUSE = 0.2
 """The minimum number of seconds between two readiness checks."""
@@ -32,12 +28,6 @@ RETURN_INTERVAL = 1.0
 """The maximum number of seconds between two readiness checks while a withdrawn instance is recovering."""
 MAX_OVERRUN = 5.0
 """If a readiness check is overdue by this many seconds, the instance's readiness becomes unknown."""
-
-
-def create_agent(host: Host, log: Log, agent_class: type[Agent], record: WatchRecord) -> Agent:
-    """Return a new agent for the instance in *record*. An agent has one deadline, so each thread needs its own."""
-    context = ActionContext(host, log, instance=record.instance, action=readiness.ACTION, timeout=20, recurring=True)
-    return agent_class.create(context, record.parameters)
 
 
 def assess(agent: Daemon) -> ReadinessVerdict:
@@ -131,7 +121,7 @@ class CheckedInstance:
 
     def _run(self, after_check: Callable[[CheckedInstance, bool], None]) -> None:
         readiness.preload(self.agent.readiness_module())
-        last_error = ""
+        log_once = LogOnce(self.agent.log.error)
         while not self._is_closed:
             self.wake.clear()
             started = self._clock.monotonic()
@@ -142,10 +132,7 @@ class CheckedInstance:
             except Exception as error:
                 # Catch every error, so that this thread keeps running. For HAProxy, no other thread restores the
                 # servers' weights.
-                text = redact(f"{type(error).__name__}: {error}")
-                if text != last_error:
-                    self.agent.log.error(f"{self.name}: the checks continue after an unexpected error: {text}")
-                last_error = text
+                log_once(f"{self.name}: the checks continue after an unexpected error: {type(error).__name__}: {error}")
             self._pause(started)
         self.agent.end_readiness_checks()
 

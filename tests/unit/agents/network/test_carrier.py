@@ -38,8 +38,8 @@ def set_carrier(host: FakeHost, interface: str, state: int) -> None:
 def host() -> FakeHost:
     host = FakeHost()
     host.commands["attrd_updater"] = Result(0, "", "")
-    host.files.put("/proc/net/route", ROUTES)
-    host.files.put("/proc/net/ipv6_route", IPV6_ROUTES)
+    host.files.put("/proc/thread-self/net/route", ROUTES)
+    host.files.put("/proc/thread-self/net/ipv6_route", IPV6_ROUTES)
     set_carrier(host, "eth0", 1)
     set_carrier(host, "eth1", 1)
     updates(host, "start")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.agents.sentinel.agent import Sentinel, parse_watch
+from quorate.agents.sentinel.options import Options
 from quorate.lib.ocf.declare import RUN_DIR, WATCH_RECORD
 from quorate.lib.ocf.watch_records import SOCKET
 from quorate.lib.rc import ERR_CONFIGURED, ERR_GENERIC, ERR_INSTALLED, NOT_RUNNING, SUCCESS, OcfError
@@ -35,7 +36,7 @@ def started(host: FakeHost, **given: str) -> FakeProcess:
 
 def test_start_monitor_stop(host: FakeHost) -> None:
     process = started(host)
-    assert host.spawned == [[BINARY, "daemon", "--instance", "sentinel"]]
+    assert host.spawned == [[BINARY, "daemon", "sentinel"]]
     assert run(host, "monitor") == (SUCCESS, "")
     assert run(host, "stop") == (SUCCESS, "")
     assert process.gone
@@ -43,21 +44,11 @@ def test_start_monitor_stop(host: FakeHost) -> None:
 
 
 def test_parameters_are_passed_to_the_daemon(host: FakeHost) -> None:
-    started(host, watch=" haproxy=/run/haproxy.pid  vip=/run/v=ip.pid ", metrics_port="9105")
-    expected = "--instance sentinel --watch haproxy=/run/haproxy.pid --watch vip=/run/v=ip.pid --metrics 9105"
-    assert host.spawned == [[BINARY, "daemon", *expected.split()]]
-
-
-@pytest.mark.parametrize(("ports", "expected"), [("25672 4369", ["--isolated", "25672,4369"]), ("0", [])])
-def test_isolated_ports_are_passed_with_peers(host: FakeHost, ports: str, expected: list[str]) -> None:
-    started(host, peers="n1=10.0.0.1", isolated_ports=ports)
-    assert host.spawned[0][6:] == ["--readiness", "5404", *expected]
-
-
-@pytest.mark.parametrize(("mode", "reports_only"), [("act", False), ("report", True)])
-def test_sick_nodes_is_passed_to_the_daemon(host: FakeHost, mode: str, reports_only: bool) -> None:
-    started(host, sick_nodes=mode)
-    assert ("--report-only" in host.spawned[0]) == reports_only
+    given = {"watch": " haproxy=/run/haproxy.pid  vip=/run/v=ip.pid ", "metrics_port": "9105", "sick_nodes": "report"}
+    started(host, **given)
+    options = Options(host.spawned[0][2:])
+    assert options.pid_files == {"haproxy": "/run/haproxy.pid", "vip": "/run/v=ip.pid"}
+    assert (options.instance, options.metrics_port, options.reports_only) == ("sentinel", 9105, True)
 
 
 def test_reload_hands_the_peers_to_the_running_daemon(host: FakeHost) -> None:
@@ -74,7 +65,7 @@ def test_reload_restarts_a_daemon_that_does_not_accept_the_peers(host: FakeHost,
     host.serve(SOCKET, reply, closes=True)
     assert run(host, "reload-agent", peers="n1=10.0.0.1") == (SUCCESS, "")
     assert process.gone
-    assert "n1=10.0.0.1" in host.spawned[1]
+    assert "peers=n1=10.0.0.1" in host.spawned[1]
 
 
 @pytest.mark.parametrize("ports", ["25672,4369", "70000", " ".join(["1"] * 16)])

@@ -37,7 +37,7 @@ run, tests, path = sys.argv[1:]
 sys.path.insert(0, tests)
 from tests.support.calling import Service
 from quorate.agents.sentinel import main
-sys.exit(main.run(["daemon"], {"service": Service}.__getitem__, run_dir=run, path=path))
+sys.exit(main.run(["daemon", "sentinel"], {"service": Service}.__getitem__, run_dir=run, path=path))
 """
 # Fake Pacemaker tools that show the instance as active and record failure reports.
 PROGRAMS = {

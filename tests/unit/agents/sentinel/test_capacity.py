@@ -8,8 +8,10 @@ import pytest
 
 from quorate.agents import registry
 from quorate.agents.capacity import PURGE_UNIT, Kind, Reading, Unmeasured
+from quorate.agents.sentinel.instances import Instances
 from quorate.agents.sentinel.observe import capacity
 from quorate.agents.sentinel.observe.capacity import LIFETIME, Capacity
+from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.lib.ocf.watch_records import WatchRecord
 from quorate.lib.system.host import Result
 from tests.support.calling import RecordingLog
@@ -23,6 +25,10 @@ PROXY = WatchRecord("proxy", "haproxy", pid=1, start=1, parameters={"config": "/
 @pytest.fixture(autouse=True)
 def _read_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(capacity, "Tasks", InlineTasks)
+
+
+def new_cache(host: FakeHost, log: RecordingLog) -> Capacity:
+    return Capacity(host, log, Instances(host, log, load=registry.load, cluster=Cluster()).create_agent)
 
 
 def scrape(cache: Capacity, *records: WatchRecord) -> list[Reading | Unmeasured]:
@@ -43,7 +49,7 @@ def test_files_are_read_again_only_after_the_lifetime_or_for_a_new_instance() ->
     host.files.directories.add("/etc/all")
     host.files.put("/etc/a.pem", certificate(5).decode())
     host.files.put("/etc/all/b.pem", certificate(7).decode())
-    cache = Capacity(host, log, registry.load)
+    cache = new_cache(host, log)
     assert days_left(cache, WatchRecord("foreign", "", pid=1, start=1, parameters={})) == {}
     assert days_left(cache, PROXY) == {"/etc/a.pem": 5, "/etc/all/b.pem": 7}
     host.files.put("/etc/a.pem", certificate(90).decode())
@@ -58,7 +64,7 @@ def test_one_instance_with_an_error_hides_no_other() -> None:
     log = RecordingLog()
     host.files.put("/etc/proxy.cfg", "bind :1 ssl crt /etc/a.pem\n")
     host.files.put("/etc/a.pem", certificate(5).decode())
-    cache = Capacity(host, log, registry.load)
+    cache = new_cache(host, log)
     assert days_left(cache, WatchRecord("new", "no-such-agent", pid=1, start=1, parameters={}), PROXY) == {
         "/etc/a.pem": 5
     }
@@ -71,4 +77,4 @@ def test_a_failed_purge_is_reported(state: str, value: int) -> None:
     host.files.put(f"/etc/systemd/system/{PURGE_UNIT}", "")
     host.commands["systemctl"] = Result(0, f"{state}\n", "")
     nova = WatchRecord("compute", "nova-api", pid=1, start=1, parameters={})
-    assert Reading(Kind.PURGE, value) in scrape(Capacity(host, RecordingLog(), registry.load), nova)
+    assert Reading(Kind.PURGE, value) in scrape(new_cache(host, RecordingLog()), nova)

@@ -15,9 +15,10 @@ from pathlib import Path
 import pytest
 
 from quorate.agents.sentinel import main
-from quorate.agents.sentinel.act.health_lease import LEASE_DURATION
-from quorate.agents.sentinel.daemon import CIB_SYNC_DELAY
-from quorate.agents.sentinel.options import Options, parse_options
+from quorate.agents.sentinel.decide.failures import PROCESS_EXITED
+from quorate.agents.sentinel.options import Options
+from quorate.agents.sentinel.watch.health_lease import LEASE_DURATION
+from quorate.agents.sentinel.watch.process_watch import CIB_SYNC_DELAY
 from quorate.lib.ocf.agent import Agent
 from tests.support.matrix import slow_after
 from tests.support.sentinel_node import STARTED, Node, operation
@@ -105,7 +106,35 @@ def test_process_exit_is_reported_once(node: Node) -> None:
     status = node.status()
     assert status["reported"] == 1
     assert status["node"] == "n1"
-    assert status["reports"][0]["outcome"] == "reported"
+    assert status.keys() == {
+        "version",
+        "pid",
+        "node",
+        "since",
+        "stalls",
+        "watched",
+        "reports",
+        "reported",
+        "readiness",
+        "majority",
+    }
+    (entry,), (report,) = status["watched"], status["reports"]
+    assert entry | {"last_check": None} == {
+        "instance": "a",
+        "agent": "http-agent",
+        "pid": child.pid,
+        "state": "failed",
+        "failed_checks": 0,
+        "detail": "",
+        "last_check": None,
+        "reports": 1,
+    }
+    assert report == {
+        "at": pytest.approx(time.time(), abs=60),
+        "instance": "a",
+        "reason": PROCESS_EXITED,
+        "outcome": "reported",
+    }
     assert_no_new_reports(node, 1.5)
     assert node.cib_queries() == 2, "one for the settings, and one for the report"
 
@@ -143,7 +172,7 @@ def test_exit_before_sentinel_start_is_reported(node: Node) -> None:
 def test_reused_pid_counts_as_an_exit(node: Node) -> None:
     node.cluster("a", operations=operation("stop", 20))
     foreign = node.child()
-    node.register("a", foreign.pid, notify=False, start=node.key("a", foreign.pid).start - 1)
+    node.register("a", foreign.pid, notify=False, start=node.start_time(foreign.pid) - 1)
     node.start()
     until(lambda: node.cib_queries() >= 2)
     # The resource is stopped according to the CIB, so neither exit is reported.
@@ -188,12 +217,12 @@ def test_deleting_the_record_stops_a_queued_report(node: Node) -> None:
     assert node.reported() == []
 
 
-def test_health_check_notices_an_exit_without_a_pidfd(node: Node) -> None:
+def test_exit_is_noticed_without_a_pidfd(node: Node) -> None:
     node.cluster("a")
     node.start(prelude="from quorate.lib.system import pidfd; pidfd._PIDFD_OPEN = -1")
     child = node.child()
     node.register("a", child.pid)
-    until(lambda: node.logged("only a check or a monitor will notice an exit"))
+    until(lambda: was_just_checked(node, "a"))
     child.kill()
     until(node.reported)
 
@@ -254,6 +283,47 @@ def test_hung_service_does_not_delay_the_checks_of_others(node: Node, service: S
     until(lambda: service.request_count, what="the check with the long timeout")
     node.register("b", node.child().pid)
     until(lambda: was_just_checked(node, "b"))
+
+
+def test_exit_is_reported_while_a_check_hangs(node: Node, service: Service) -> None:
+    node.cluster("a")
+    node.start()
+    service.hangs.set()
+    child = node.child()
+    node.register("a", child.pid, port=service.port, check_timeout="300s")
+    until(lambda: service.request_count)
+    child.kill()
+    until(node.reported)
+
+
+def test_stall_does_not_turn_a_slow_check_into_a_hang(node: Node, service: Service) -> None:
+    node.cluster("a")
+    daemon = node.start()
+    service.hangs.set()
+    node.register("a", node.child().pid, port=service.port, check_timeout="4s")
+    until(lambda: service.request_count)
+    daemon.send_signal(signal.SIGSTOP)
+    time.sleep(2)
+    daemon.send_signal(signal.SIGCONT)
+    until(lambda: service.request_count >= 2)
+    service.hangs.clear()
+    assert node.reported() == []
+
+
+def test_watch_leaves_no_thread_and_no_descriptor(node: Node) -> None:
+    node.cluster("a")
+    daemon = node.start()
+    until(node.cib_queries)
+
+    def pidfds() -> int:
+        return sum("pidfd" in os.path.realpath(link) for link in Path(f"/proc/{daemon.pid}/fd").iterdir())
+
+    threads = len(os.listdir(f"/proc/{daemon.pid}/task"))
+    for _ in range(5):
+        node.register("a", node.child().pid)
+    until(pidfds)
+    node.unregister("a")
+    until(lambda: not pidfds() and len(os.listdir(f"/proc/{daemon.pid}/task")) <= threads)
 
 
 def test_hang_shorter_than_check_timeout_is_not_reported(node: Node, service: Service) -> None:
@@ -380,7 +450,7 @@ def test_unavailable_cluster_is_logged_once(node: Node) -> None:
     assert node.request("ping") == "pong\n"
     assert node.status()["node"] == ""
     assert len(node.logged("Cannot get the local node name")) == 1
-    assert len(node.logged("Cannot query the CIB, leaving failures")) == 1
+    assert len(node.logged("not reported to Pacemaker: cannot query the CIB")) == 1
     # Pacemaker becomes available and still shows the service as active.
     node.cluster("a")
     node.program("crm_node", "echo n1")
@@ -389,7 +459,7 @@ def test_unavailable_cluster_is_logged_once(node: Node) -> None:
     until(node.reported)
 
 
-def test_failed_report_is_attempted_three_times(node: Node) -> None:
+def test_failed_report_is_repeated_and_logged_once(node: Node) -> None:
     node.cluster("a")
     node.program("crm_resource", f'echo "0 $*" >> {node.reported_file}; echo "Transport endpoint is gone" >&2; exit 1')
     node.start()
@@ -397,8 +467,7 @@ def test_failed_report_is_attempted_three_times(node: Node) -> None:
     node.register("a", child.pid)
     child.kill()
     until(lambda: len(node.reported()) == 3)
-    assert_no_new_reports(node, 2.0)
-    assert len(node.logged("reporting to Pacemaker failed: Transport endpoint is gone")) == 1
+    assert len(node.logged("not reported to Pacemaker: Transport endpoint is gone")) == 1
     assert node.status()["reported"] == 0
     assert node.state("a") == "suppressed"
 
@@ -415,10 +484,10 @@ def test_a_crash_loop_is_left_to_pacemaker(node: Node) -> None:
     until(lambda: node.state("a") == "suppressed")
     assert_no_new_reports(node, 0.5)
     assert len(node.reported()) == 3
-    assert len(node.logged("crash loop detected")) == 1
+    assert len(node.logged("a crash loop is left to the monitors")) == 1
 
 
-def test_simultaneous_exits_are_batched(node: Node) -> None:
+def test_simultaneous_exits_are_all_reported(node: Node) -> None:
     names = [f"s{number}" for number in range(6)]
     node.cluster(*names)
     node.start()
@@ -429,7 +498,6 @@ def test_simultaneous_exits_are_batched(node: Node) -> None:
         child.kill()
     until(lambda: len(node.reported()) == 6)
     assert sorted(node.reported()) == [f"--fail -r {name} -N n1" for name in names]
-    assert node.cib_queries() < 1 + len(names)
 
 
 # --- invalid and missing records
@@ -505,7 +573,7 @@ def test_record_changes_are_found_without_a_request(node: Node) -> None:
 def test_a_foreign_resource_is_known_by_its_pid_file(node: Node) -> None:
     pid_file = node.directory / "proxy.pid"
     node.cluster("proxy", "a")
-    node.start("--watch", f"proxy={pid_file}")
+    node.start(f"watch=proxy={pid_file}")
     assert node.status()["watched"] == []
     child = node.child()
     pid_file.write_text(f"{child.pid}\n")
@@ -535,7 +603,7 @@ def test_foreign_service_that_replaces_its_process_is_not_reported(node: Node) -
     first = node.child()
     second = node.child()
     pid_file.write_text(str(first.pid))
-    node.start("--watch", f"proxy={pid_file}")
+    node.start(f"watch=proxy={pid_file}")
     until(lambda: node.state("proxy") == "alive")
     pid_file.write_text(str(second.pid))
     first.terminate()
@@ -562,7 +630,7 @@ def has_lease(node: Node, instance: str) -> bool:
 @pytest.mark.root
 def test_lease_is_held_only_while_healthy(node: Node, service: Service) -> None:
     node.cluster("a", "b")
-    node.start("--instance", "s")
+    node.start()
     until(lambda: has_lease(node, "s"), what="the sentinel's own lease")
     one = node.child()
     other = node.child()
@@ -601,7 +669,7 @@ def test_slow_service_keeps_its_lease_and_gets_one_request_at_a_time(node: Node,
 @pytest.mark.root
 def test_leases_expire_if_the_sentinel_dies_or_hangs(node: Node, service: Service, how: signal.Signals) -> None:
     node.cluster("a")
-    daemon = node.start("--instance", "s")
+    daemon = node.start()
     node.register("a", node.child().pid, port=service.port)
     until(lambda: has_lease(node, "a") and has_lease(node, "s"))
     daemon.send_signal(how)
@@ -624,7 +692,7 @@ def test_metrics_are_served(node: Node) -> None:
     with socket.socket() as free:
         free.bind(("127.0.0.1", 0))
         port = free.getsockname()[1]
-    node.start("--metrics", str(port))
+    node.start(f"metrics_port={port}")
     node.register("a", node.child().pid)
     with socket.create_connection(("127.0.0.1", port), 60) as connection:
         connection.sendall(b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -639,7 +707,7 @@ def test_metrics_port_in_use_is_not_fatal(node: Node) -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         taken.listen()
-        node.start("--metrics", str(taken.getsockname()[1]))
+        node.start(f"metrics_port={taken.getsockname()[1]}")
         assert node.request("ping") == "pong\n"
     until(lambda: node.logged("Metrics disabled"))
 
@@ -682,25 +750,23 @@ def test_the_status_command(node: Node, capsys: pytest.CaptureFixture[str]) -> N
 
 
 @pytest.mark.parametrize(
-    "argv",
+    ("arguments", "named"),
     [
-        ["daemon", "--watch"],
-        ["daemon", "--watch", "a=relative"],
-        ["daemon", "--watch", "/x=/y"],
-        ["daemon", "--peer", "n2="],
-        ["daemon", "--isolated", ","],
-        ["daemon", "--instance", "a/b"],
-        ["daemon", "--metrics", "x"],
-        ["daemon", "--readiness", "65536"],
-        ["daemon", "--metrics", "65536"],
-        ["daemon", "now"],
+        ([], "is not a resource id"),
+        (["a/b"], "'a/b' is not a resource id"),
+        (["s", "watch=a=relative"], "watch"),
+        (["s", "peers=n2="], "peers"),
+        (["s", "isolated_ports=,"], "isolated_ports"),
+        (["s", "metrics_port=x"], "metrics_port"),
+        (["s", "readiness_port=65536"], "readiness_port"),
+        (["s", "now"], "no parameter 'now'"),
     ],
 )
-def test_invalid_option_is_named(argv: list[str], capsys: pytest.CaptureFixture[str]) -> None:
+def test_invalid_argument_is_named(arguments: list[str], named: str, capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit) as raised:
-        main.run(argv, fail_on_load, run_dir="/nonexistent")
+        main.run(["daemon", *arguments], fail_on_load, run_dir="/nonexistent")
     assert raised.value.code == 2
-    assert argv[1] in capsys.readouterr().err.splitlines()[-1]
+    assert named in capsys.readouterr().err.splitlines()[-1]
 
 
 @pytest.mark.parametrize("argv", [[], ["help"], ["status", "--xml"], ["clear-history", "--json"]])
@@ -711,14 +777,10 @@ def test_invalid_arguments_print_usage(argv: list[str], capsys: pytest.CaptureFi
     assert capsys.readouterr().err.startswith("usage: quorate-sentinel {daemon")
 
 
-def test_the_options_are_read() -> None:
-    options = ["--watch", "a=/run/a.pid", "--metrics", "9000", "--peer", "n2=10.0.0.2", "--watch", "b=/run/b=.pid"]
-    assert parse_options([*options, "--isolated", "25672,4567", "--instance", "s", "--readiness", "5404"]) == Options(
-        pid_files={"a": "/run/a.pid", "b": "/run/b=.pid"},
-        metrics_port=9000,
-        readiness_port=5404,
-        metrics_address="127.0.0.1",
-        peers={"n2": "10.0.0.2"},
-        isolated_ports=(25672, 4567),
-        instance="s",
-    )
+def test_the_parameters_are_read() -> None:
+    options = Options(["s", "watch=a=/run/a.pid b=/run/b=.pid", "peers=n2=10.0.0.2", "sick_nodes=report"])
+    assert options.instance == "s"
+    assert options.pid_files == {"a": "/run/a.pid", "b": "/run/b=.pid"}
+    assert options.peers == {"n2": "10.0.0.2"}
+    assert options.reports_only
+    assert (options.readiness_port, options.isolated_ports, options.metrics_port) == (5404, [25672, 4369], 0)

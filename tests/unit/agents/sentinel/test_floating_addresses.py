@@ -61,7 +61,6 @@ class Network(BridgedHosts):
 def network(monkeypatch: pytest.MonkeyPatch) -> Iterator[Network]:
     network = Network()
     monkeypatch.setattr(links, "monotonic", lambda: network.now)
-    monkeypatch.setattr(address_claims, "monotonic", lambda: network.now)
     yield network
     for probes in network.links.values():
         probes.close()
@@ -166,14 +165,14 @@ def test_a_gateway_counts_once_it_has_answered(network: Network, ip: str, fault:
     network.sh("n1", f"ip route add default via {gateway}")
     network.sh("n2", f"ip route add default via {ip.removesuffix('10')}99")
     network.run(4)
-    assert network.links["n1"].gateways() == {subject: True}
-    assert network.links["n2"].gateways() == network.links["n3"].gateways() == {}
+    assert network.links["n1"].gateways == {subject: True}
+    assert network.links["n2"].gateways == network.links["n3"].gateways == {}
     if fault == "firewall":
         network.drop("n1", "inet", "input", "iifname eth1")
     else:
         network.sh("n1", f"ip route delete default via {gateway}")
     network.run(5)
-    assert network.links["n1"].gateways() == {subject: False}
+    assert network.links["n1"].gateways == {subject: False}
 
 
 @pytest.mark.root
@@ -280,11 +279,11 @@ def test_a_claim_silences_the_named_node_for_a_while(
 
 @pytest.mark.root
 def test_the_rules_are_loaded_once_restored_when_they_are_lost_and_removed(network: Network) -> None:
-    cluster = Mock(wraps=Cluster())
+    cluster = Cluster()
+    cluster.run = Mock(wraps=cluster.run)
     claims = AddressClaims(cluster, Mock(), "n1")
     for script, runs in (("true", 1), ("true", 1), ("nft flush ruleset", 2)):
         network.sh("n1", script)
-        network.now += address_claims.CHECK_INTERVAL
         with network.on("n1"):
             claims.prepare(network.addresses)
             claims.announce(network.addresses, [])
@@ -300,10 +299,7 @@ def test_the_rules_are_loaded_once_restored_when_they_are_lost_and_removed(netwo
     assert network.sh("n1", "nft list ruleset") == ""
 
 
-def test_a_missing_nft_is_logged_once() -> None:
-    log = Mock()
-    claims = AddressClaims(Cluster(path="/nonexistent"), log, "n1")
-    claims.prepare([FloatingAddress(IPV4, "lo")])
-    claims.prepare([FloatingAddress(IPV6, "lo")])
-    log.warning.assert_called_once()
-    assert "install nftables" in log.warning.call_args.args[0]
+def test_a_missing_nft_is_named() -> None:
+    claims = AddressClaims(Cluster(path="/nonexistent"), Mock(), "n1")
+    with pytest.raises(OSError, match="install nftables"):
+        claims.prepare([FloatingAddress(IPV4, "lo")])

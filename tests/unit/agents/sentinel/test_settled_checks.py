@@ -8,9 +8,9 @@ import pytest
 
 from quorate.agents.network.carrier import Carrier
 from quorate.agents.network.dns_alias import DnsAlias
-from quorate.agents.sentinel.act.health_lease import HealthLeases
-from quorate.agents.sentinel.observe.settled_checks import SettledChecks
 from quorate.agents.sentinel.pacemaker import Cluster
+from quorate.agents.sentinel.watch.health_lease import HealthLeases
+from quorate.agents.sentinel.watch.settled_checks import SettledChecks
 from quorate.lib.rc import SUCCESS
 from quorate.lib.system.host import RealHost, Result
 from tests.support.calling import RecordingLog, run_action

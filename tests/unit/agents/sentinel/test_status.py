@@ -1,16 +1,11 @@
-"""The sentinel's status as JSON, as a table and as metrics."""
+"""The sentinel's status as a table and as metrics."""
 
 from __future__ import annotations
 
-import json
-
 from quorate.agents.capacity import Kind, Reading, Unmeasured
-from quorate.agents.sentinel.decide.state_machine import ProcessKey, StateMachine
 from quorate.agents.sentinel.metrics import Metrics
-from quorate.agents.sentinel.status import MAX_REPORTS, ReportEntry, document, table
+from quorate.agents.sentinel.status import table
 
-A = ProcessKey("a", 100, 1)
-B = ProcessKey("b", 200, 1)
 GALERA = {"agent": "galera", "state": "ready", "reason": "", "withdrawn": False}
 READINESS = {
     "n1": {
@@ -21,76 +16,27 @@ READINESS = {
 }
 
 
-def sample_state() -> tuple[StateMachine, list[ReportEntry]]:
-    machine = StateMachine()
-    machine.watch(A, 0.0)
-    machine.watch(B, 0.0)
-    machine.watch(ProcessKey("proxy", 300, 1), 0.0)
-    machine.on_check(A, 5.0, 5.0, "answered 500", timed_out=False, check_timeout=5)
-    machine.on_check(ProcessKey("proxy", 300, 1), 5.0, 5.0, "", timed_out=False, check_timeout=5)
-    machine.on_exit(B, 6.0)
-    entries = [ReportEntry(1000.0, incident) for incident in machine.reports]
-    machine.on_reported(machine.reports.pop(), 6.1)
-    entries[0].outcome = "reported"
-    return machine, entries
+def watched(instance: str, agent: str, pid: int, state: str, **fields: object) -> dict[str, object]:
+    defaults = {"failed_checks": 0, "detail": "", "last_check": 2.5, "reports": 0}
+    return {"instance": instance, "agent": agent, "pid": pid, "state": state} | defaults | fields
 
 
 def sample_status() -> dict[str, object]:
-    machine, entries = sample_state()
-    agents = {"a": "keystone", "b": "galera", "proxy": ""}
-    return document(machine, agents, entries, now=7.5, pid=77, node="n1", since=900.0, readiness=READINESS)
-
-
-def test_the_document() -> None:
-    assert json.loads(json.dumps(sample_status())) == {
+    return {
         "version": 1,
         "pid": 77,
         "node": "n1",
         "since": 900.0,
         "stalls": 0,
         "watched": [
-            {
-                "instance": "a",
-                "agent": "keystone",
-                "pid": 100,
-                "state": "suspect",
-                "failed_checks": 1,
-                "detail": "answered 500",
-                "last_check": 2.5,
-                "reports": 0,
-            },
-            {
-                "instance": "b",
-                "agent": "galera",
-                "pid": 200,
-                "state": "failed",
-                "failed_checks": 0,
-                "detail": "",
-                "last_check": None,
-                "reports": 1,
-            },
-            {
-                "instance": "proxy",
-                "agent": "",
-                "pid": 300,
-                "state": "alive",
-                "failed_checks": 0,
-                "detail": "",
-                "last_check": 2.5,
-                "reports": 0,
-            },
+            watched("a", "keystone", 100, "suspect", failed_checks=1, detail="answered 500"),
+            watched("b", "galera", 200, "failed", last_check=None, reports=1),
+            watched("proxy", "", 300, "alive"),
         ],
         "reports": [{"at": 1000.0, "instance": "b", "reason": "main process exited", "outcome": "reported"}],
         "reported": 1,
         "readiness": READINESS,
     }
-
-
-def test_only_the_last_reports_are_kept() -> None:
-    machine, entries = sample_state()
-    many = [ReportEntry(float(number), entries[0].incident) for number in range(MAX_REPORTS + 5)]
-    reports = document(machine, {}, many, now=8.0, pid=1, node="", since=0.0, readiness={})["reports"]
-    assert [report["at"] for report in reports] == [float(number) for number in range(5, MAX_REPORTS + 5)]
 
 
 def test_the_table() -> None:
@@ -110,7 +56,7 @@ def test_the_table() -> None:
 
 
 def test_empty_table() -> None:
-    text = table(document(StateMachine(), {}, [], now=1.0, pid=7, node="", since=0.0, readiness={}))
+    text = table(sample_status() | {"node": "", "watched": [], "reports": [], "readiness": {}})
     assert "(unknown node)" in text
     assert text.endswith("\nno resources are being watched\n")
 
@@ -118,7 +64,9 @@ def test_empty_table() -> None:
 def test_the_metrics() -> None:
     shared = Reading(Kind.CERTIFICATE, 1900000000.0, "/etc/a.pem")
     readings = [shared, shared, Reading(Kind.BACKUP, 5), Unmeasured(Kind.DISK, "b", "gone")]
-    text = Metrics(status=sample_status(), report_counts={"b": 1, "gone": 4}, readings=readings).render()
+    text = Metrics(
+        status=sample_status(), report_counts={"a": 0, "b": 1, "gone": 4, "proxy": 0}, readings=readings
+    ).render()
     samples = [line for line in text.splitlines() if not line.startswith(("#", "quorate_cause"))]
     assert samples == [
         'quorate_sentinel_watched{resource="a",state="suspect"} 1.0',

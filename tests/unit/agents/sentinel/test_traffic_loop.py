@@ -22,7 +22,7 @@ from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN, Es
 from quorate.agents.sentinel.instances import Instances
 from quorate.agents.sentinel.observe import configuration, exchange, readiness_checks
 from quorate.agents.sentinel.observe.membership import MembershipView
-from quorate.agents.sentinel.options import parse_options
+from quorate.agents.sentinel.options import Options
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.agents.sentinel.traffic_loop import TrafficLoop
 from quorate.lib.ocf.agent import ActionContext, Agent
@@ -96,7 +96,7 @@ class Node:
         self.log = RecordingLog()
         self.pacemaker = Pacemaker(name)
         self.pacemaker.node()
-        options = parse_options(arguments, run_dir=self.run_dir)
+        options = Options(["sentinel", *arguments], self.run_dir)
         self.instances = Instances(RealHost(), self.log, load=self.load, cluster=self.pacemaker)
         self.loop = TrafficLoop(RealHost(), self.log, instances=self.instances, cluster=self.pacemaker, options=options)
         self.loop.start()
@@ -183,10 +183,13 @@ def free_port() -> int:
         return int(free.getsockname()[1])
 
 
+def peers_parameter(peers: dict[str, str]) -> str:
+    return "peers=" + " ".join(f"{name}={address}" for name, address in peers.items())
+
+
 class Site:
     def __init__(self, directory: Path, peers: dict[str, str], *options: str, record: WatchRecord = RECORD) -> None:
-        self.arguments = [f"--readiness={free_port()}", *options]
-        self.arguments += [f"--peer={name}={address}" for name, address in peers.items()]
+        self.arguments = [f"readiness_port={free_port()}", "isolated_ports=0", peers_parameter(peers), *options]
         self.nodes = [Node(name, self.arguments, directory / name) for name in peers]
         self.n1, self.n2 = self.nodes[:2]
         for node in self.nodes:
@@ -328,7 +331,7 @@ def test_report_only_withdraws_a_sick_member_and_does_not_stop_it(tmp_path: Path
         findings = node.loop.document()["findings"]
         return any(each["step"] == EscalationStep.CUT_OFF and "sick_nodes" in each["obstacle"] for each in findings)
 
-    with closing(Site(tmp_path, THREE_PEERS, "--report-only", record=MEMBER)) as site:
+    with closing(Site(tmp_path, THREE_PEERS, "sick_nodes=report", record=MEMBER)) as site:
         site.n1.error = LocalFault("broken")
         site.until(lambda: all(map(is_reported, site.nodes)) and site.n2.avoided == N1)
         site.more_checks()
@@ -340,7 +343,7 @@ def test_report_only_withdraws_a_sick_member_and_does_not_stop_it(tmp_path: Path
 
 def test_reports_that_anyone_could_forge_are_ignored(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(traffic_loop, "read_key", exchange.read_key)
-    arguments = [f"--readiness={free_port()}", *(f"--peer={name}={address}" for name, address in PEERS.items())]
+    arguments = [f"readiness_port={free_port()}", peers_parameter(PEERS)]
     with closing(Node("n1", arguments, tmp_path / "n1")) as n1, closing(Node("n2", arguments, tmp_path / "n2")) as n2:
         n1.error = LocalFault("broken")
         for node in (n1, n2):
@@ -465,8 +468,8 @@ def test_lost_node_is_blocked_before_its_connections_are_closed_and_until_it_rej
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, has_readiness_port: bool, rc: int
 ) -> None:
     monkeypatch.setattr(traffic_loop, "PEER_BLOCK_TIMEOUT", 600.0)
-    arguments = [f"--readiness={free_port() if has_readiness_port else 0}", "--isolated=25672"]
-    arguments += [f"--peer={name}={address}" for name, address in PEERS.items()]
+    port = free_port() if has_readiness_port else 0
+    arguments = [f"readiness_port={port}", "isolated_ports=25672", peers_parameter(PEERS)]
     with closing(Node("n1", arguments, tmp_path / "n1")) as node:
         firewall = Firewall(node, rc)
         firewall.may_load.clear()
@@ -540,7 +543,7 @@ def test_port_in_use_is_logged_once(site: Site, tmp_path: Path) -> None:
 
 def test_two_daemons_withdraw_an_instance_and_do_not_kill_it(tmp_path_factory: pytest.TempPathFactory) -> None:
     """Regression: the DNS aliases missed the withdrawal of a service that allows no empty connections."""
-    options = ["--readiness", str(free_port()), "--peer", "n1=127.0.0.1", "--peer", "n2=127.0.0.2"]
+    options = [f"readiness_port={free_port()}", peers_parameter(PEERS)]
     with ExitStack() as stack:
         n1, n2 = (stack.enter_context(closing(sentinel_node.Node(tmp_path_factory.mktemp(name)))) for name in PEERS)
         n2.program("crm_node", "echo n2")
@@ -567,13 +570,13 @@ def test_withdrawal_outlasts_a_change_of_other_peers(site: Site) -> None:
 
 
 def test_running_daemon_exchanges_reports_with_a_new_peer(tmp_path_factory: pytest.TempPathFactory) -> None:
-    alone = ["--readiness", str(free_port()), "--peer", "n1=127.0.0.1"]
+    port = f"readiness_port={free_port()}"
     with ExitStack() as stack:
         n1, n2 = (stack.enter_context(closing(sentinel_node.Node(tmp_path_factory.mktemp(name)))) for name in PEERS)
         n2.program("crm_node", "echo n2")
-        for node, options in ((n1, alone), (n2, [*alone, "--peer", "n2=127.0.0.2"])):
+        for node, peers in ((n1, "peers=n1=127.0.0.1"), (n2, peers_parameter(PEERS))):
             node.cluster("db")
-            node.start(*options)
+            node.start(port, peers)
         assert n1.request("peers n1=127.0.0.1 n2=127.0.0.2") == "ok\n"
         until(lambda: "n2" in n1.status()["readiness"] and "n1" in n2.status()["readiness"], 60)
         for needs_restart in ("peers", "peers n1=127.0.0.9 n2=127.0.0.2", "peers n1"):

@@ -7,7 +7,7 @@ from lxml import etree
 
 from quorate.admin.workstation.deploy.cib.objects import without
 from quorate.agents.network.carrier import attribute_name
-from quorate.agents.sentinel.act.stand_in import STANDS_IN
+from quorate.agents.sentinel.act.node_attributes import STANDS_IN
 from quorate.cib.generate.xml import render_cib
 from quorate.cib.plan.update import update
 from quorate.cib.scheduler.runner import op_failed, parse, simulate, steady_state

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.agents.sentinel.observe.pidfiles import read_pid
+from quorate.agents.sentinel.watch.pidfiles import read_pid
 from quorate.lib.ocf import Log
 from quorate.lib.probes.tls import load_identity
 from quorate.lib.system.files import RealFiles

@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING
 
 from quorate.agents.network.carrier import MAX_LEASE_DELAY, Carrier
 from quorate.agents.network.dns_alias import DnsAlias
-from quorate.agents.sentinel.act.health_lease import HealthLeases
 from quorate.agents.sentinel.observe.configuration import Configuration
-from quorate.agents.sentinel.observe.health_checks import DEFAULT_CHECK_TIMEOUT
 from quorate.agents.sentinel.pacemaker import Cluster
+from quorate.agents.sentinel.watch.health_checks import DEFAULT_CHECK_TIMEOUT
+from quorate.agents.sentinel.watch.health_lease import HealthLeases
 from quorate.lib.ocf import Log
 from quorate.lib.ocf.agent import ActionContext
 from quorate.lib.ocf.params import Params

@@ -1,4 +1,4 @@
-"""The node attribute that moves the floating addresses."""
+"""The node attributes that move the floating addresses."""
 
 from __future__ import annotations
 
@@ -6,8 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from quorate.agents.sentinel.act import addresses
-from quorate.agents.sentinel.act.addresses import REPEAT_INTERVAL, UnreachableNodes
+from quorate.agents.sentinel.act.node_attributes import REPEAT_INTERVAL, UNREACHABLE, NodeAttributes
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.lib.system.host import Result
 from tests.support.calling import RecordingLog
@@ -19,7 +18,6 @@ DELETE = "attrd_updater --name quorate-unreachable --node n2 --delete"
 
 @pytest.fixture
 def cluster(monkeypatch: pytest.MonkeyPatch) -> Cluster:
-    monkeypatch.setattr(addresses, "Tasks", InlineTasks)
     monkeypatch.setattr(Cluster, "run", Mock(return_value=Result(0, "", "")))
     return Cluster()
 
@@ -28,28 +26,28 @@ def commands(cluster: Cluster) -> list[str]:
     return [" ".join(call.args[0]) for call in cluster.run.call_args_list]
 
 
+def update(cluster: Cluster, *steps: tuple[str, float]) -> None:
+    attributes = NodeAttributes(cluster, InlineTasks(RecordingLog()))
+    for value, now in steps:
+        attributes.update(UNREACHABLE.pattern, "n2", value, now)
+
+
 def test_attribute_is_set_again_because_a_reboot_deletes_it(cluster: Cluster) -> None:
-    nodes = UnreachableNodes(cluster, RecordingLog())
-    for now in (0, REPEAT_INTERVAL / 2, REPEAT_INTERVAL):
-        nodes.update(now, unreachable=["n2"], reachable=[])
+    update(cluster, ("true", 0), ("true", REPEAT_INTERVAL / 2), ("true", REPEAT_INTERVAL))
     assert commands(cluster) == [SET, SET]
 
 
 def test_attribute_is_deleted_once_at_the_start_and_after_each_return(cluster: Cluster) -> None:
-    nodes = UnreachableNodes(cluster, RecordingLog())
-    for _ in range(2):
-        nodes.update(0, unreachable=[], reachable=["n2"])
-        nodes.update(0, unreachable=[], reachable=["n2"])
-        nodes.update(0, unreachable=["n2"], reachable=[])
+    update(cluster, *[("", 0), ("", 60), ("true", 60)] * 2)
     assert commands(cluster) == [DELETE, SET, DELETE, SET]
 
 
-@pytest.mark.parametrize(("unreachable", "reachable"), [(["n2"], []), ([], ["n2"])])
-def test_failure_is_retried_and_logged_once(cluster: Cluster, unreachable: list[str], reachable: list[str]) -> None:
+@pytest.mark.parametrize("value", ["true", ""])
+def test_failure_is_retried_and_logged_once(cluster: Cluster, value: str) -> None:
     log = RecordingLog()
-    nodes = UnreachableNodes(cluster, log)
+    attributes = NodeAttributes(cluster, InlineTasks(log))
     for rc in (1, 1, 0, 0):
         cluster.run.return_value = Result(rc, "", "")
-        nodes.update(0, unreachable=unreachable, reachable=reachable)
+        attributes.update(UNREACHABLE.pattern, "n2", value, 0)
     assert cluster.run.call_count == 3
     assert len(log.lines) == 1

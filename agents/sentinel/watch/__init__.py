@@ -1,0 +1,1 @@
+"""The watch on the local processes, which reports their failures to Pacemaker between monitors."""
