@@ -110,7 +110,7 @@ class Carrier(Agent):
 
     def is_settled(self) -> bool:
         """Return whether a monitor would find nothing to do. Raises OcfError, and OSError if it is not started."""
-        return not self.host.files.read(self._marker) and not self._without_carrier()
+        return bool(self._interfaces()) and not self.host.files.read(self._marker) and not self._without_carrier()
 
     def _interfaces(self) -> dict[str, str]:
         try:

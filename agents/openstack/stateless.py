@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
 # The share of a monitor's remaining time for one step. If Pacemaker's timeout expired, it would restart the service.
 TIME_SHARE = 0.7
+# Seconds for the request that shows whether a suspended worker belongs to this resource.
+SUSPENDED_TIMEOUT = 0.5
 
 UNRESPONSIVE = StateFile(
     "{run}/{id}.unresponsive",
@@ -86,6 +88,7 @@ class StatelessService(Daemon):
             if not self.probes_tcp_port or not self.liveness.healthy:
                 return suspended
             self.liveness.needs_full_check = True
+            deadline = deadline.within(SUSPENDED_TIMEOUT)
         return self.check_liveness(deadline)
 
     def is_failure_urgent(self, error: HealthCheckError) -> bool:

@@ -45,6 +45,13 @@ def parse_ports(text: str) -> list[int]:
     return [port for port in map(int, entries) if port]
 
 
+def parse_address(text: str) -> str:
+    """Return the canonical form of the parameter ``metrics_address``. Raises OcfError(ERR_CONFIGURED)."""
+    if not numeric(text):
+        raise OcfError(ERR_CONFIGURED, f"Parameter metrics_address must be an IP address, not '{text}'")
+    return numeric(text)
+
+
 class Sentinel(Filtered):
     name = "sentinel"
     packages = ("nftables",)
@@ -185,8 +192,7 @@ class Sentinel(Filtered):
         parse_watch(self.params.text("watch"))
         self.peers()
         parse_ports(self.params.text("isolated_ports"))
-        if not numeric(address := self.params.text("metrics_address")):
-            raise OcfError(ERR_CONFIGURED, f"Parameter metrics_address must be an IP address, not '{address}'")
+        parse_address(self.params.text("metrics_address"))
 
     def command(self) -> Command:
         params = self.params

@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from quorate.agents.common.parameters import parse_peers
-from quorate.agents.sentinel.agent import Sentinel, parse_ports, parse_watch
+from quorate.agents.sentinel.agent import Sentinel, parse_address, parse_ports, parse_watch
 from quorate.lib.ocf.declare import RUN_DIR
 from quorate.lib.ocf.params import Params
 from quorate.lib.ocf.watch_records import is_valid_name
 from quorate.lib.rc import ERR_CONFIGURED, OcfError
-from quorate.lib.system.addresses import numeric
 
 
 class Options:
@@ -35,4 +34,4 @@ class Options:
         self.reports_only = params.text("sick_nodes") == "report"
         self.time_scale = params.number("time_scale")
         self.metrics_port = params.number("metrics_port")
-        self.metrics_address = numeric(params.text("metrics_address"))
+        self.metrics_address = parse_address(params.text("metrics_address"))

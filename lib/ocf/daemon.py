@@ -654,8 +654,7 @@ class Daemon(Agent):
         """Return DEGRADED for a wrong parameter or an overloaded host, and otherwise ERR_GENERIC."""
         if isinstance(error, WrongParameterError):
             return OcfError(DEGRADED, error.detail)
-        # Accept overload as the cause of a timeout only if the check had its full time. A start needs a real answer,
-        # and the sentinel's checks have a shorter timeout.
+        # Accept overload as the cause of a timeout only if the check had its full time. A start needs a real answer.
         full_timeout = self.deadline.length >= self.params.seconds("check_timeout")
         if error.timed_out and full_timeout and self.context.action != "start":
             from quorate.lib.system.overload import record_timeout

@@ -50,7 +50,9 @@ class Settings:
         self._unmanaged: dict[tuple[str, str], str] = {}
         self.services = steered_services(cib)
         self.aliases = configured(cib, "dns-alias")
-        self.carriers = configured(cib, "carrier")
+        # With a rule or a second value, only Pacemaker knows which addresses apply on this node.
+        plain = {each.get("id") for each in cib.iter("primitive") if len(each.findall("instance_attributes/*")) == 1}
+        self.carriers = {name: given for name, given in configured(cib, "carrier").items() if name in plain}
         self.addresses = floating_addresses(cib)
         self.can_fence = fencing_enabled(cib)
         self.last_backup = last_backup(cib)

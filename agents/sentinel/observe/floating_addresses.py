@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import socket
 from collections.abc import Collection
+from contextlib import suppress
 from dataclasses import dataclass
 from ipaddress import ip_address
 from xml.etree.ElementTree import Element
@@ -29,7 +30,9 @@ class FloatingAddress:
 
     def interface(self) -> str:
         """Return the interface on which this node would configure the address, or ""."""
-        return self.nic or interface_for(RealHost(), self.ip)
+        with suppress(OSError):
+            return self.nic or interface_for(RealHost(), self.ip)
+        return ""
 
 
 def floating_addresses(cib: Element) -> tuple[FloatingAddress, ...]:

@@ -141,10 +141,10 @@ class Links:
             self._pings.pop(unused).socket.close()
         self.gateways = {}
         for subject, (interface, ipv6) in wanted.items():
-            if subject not in self._pings:
-                self._pings[subject] = Gateway(ipv6=ipv6)
-            if (answers := self._pings[subject].ping(interface, now)) is not None:
-                self.gateways[subject] = answers
+            with suppress(OSError):
+                gateway = self._pings[subject] = self._pings.get(subject) or Gateway(ipv6=ipv6)
+                if (answers := gateway.ping(interface, now)) is not None:
+                    self.gateways[subject] = answers
 
     def _attach(self, interface: str) -> None:
         if not self._key:

@@ -74,8 +74,5 @@ class HealthLeases:
     def _write(self, instance: str, expiry: bytes) -> None:
         # Overwrite in place with a fixed width, so that a reader sees either the old or the new value.
         flags = os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC
-        fd = os.open(LEASE.path(instance, run=self._run_dir), flags, 0o600)
-        try:
-            os.write(fd, expiry)
-        finally:
-            os.close(fd)
+        with suppress(OSError), open(os.open(LEASE.path(instance, run=self._run_dir), flags, 0o600), "wb", 0) as file:
+            file.write(expiry)

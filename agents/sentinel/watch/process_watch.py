@@ -112,7 +112,7 @@ class ProcessWatch:
         self._checked_from = time.monotonic()
 
     def start(self) -> None:
-        for name, work in (("exit", self._watch_for_exit), ("checks", self._repeat_checks)):
+        for name, work in (("checks", self._repeat_checks), ("exit", self._watch_for_exit)):
             threading.Thread(target=work, name=f"{name} of {self.record.instance}", daemon=True).start()
 
     def close(self) -> None:

@@ -10,6 +10,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from quorate.agents.sentinel.background import LogOnce
 from quorate.agents.sentinel.decide.failures import Failure, History, ProcessState
 from quorate.agents.sentinel.instances import Instances
 from quorate.agents.sentinel.options import Options
@@ -51,6 +52,7 @@ class Watches:
         self.histories = defaultdict[str, History](History)
         self._host = host
         self._log = log
+        self._log_once = LogOnce(log.error)
         self._cluster = cluster
         self._instances = instances
         self._pid_files = options.pid_files
@@ -158,7 +160,13 @@ class Watches:
                 failures=self._failures,
                 on_exit=partial(self._post, self._on_exit),
             )
-            watch.start()
+            try:
+                watch.start()
+            except RuntimeError as error:
+                watch.close()
+                self._reload_at = 0.0
+                self._log_once(f"{record.instance}: left to the monitors until it can be watched: {error}")
+                return
             self._watches[record.instance] = watch
         watch.record = record
         if record.agent and not watch.state.has_exited and not watch.state.is_reported:

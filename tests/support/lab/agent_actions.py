@@ -125,7 +125,7 @@ def assert_monitor_detects_sigstop(lab: Lab, name: str) -> None:
     lab.exec(NODE, ["kill", "-STOP", pid])
     try:
         started_at = time.monotonic()
-        # The sentinel's health lease stays valid for up to 4 s.
+        # The sentinel's health lease ends with its next check.
         while (result := run_action(lab, name, "monitor")).rc == SUCCESS and time.monotonic() - started_at < 5:
             time.sleep(0.5)
         assert result.rc == ERR_GENERIC

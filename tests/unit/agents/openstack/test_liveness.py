@@ -94,6 +94,18 @@ def test_sentinel_reports_a_suspended_worker_but_no_timeout(node: Node) -> None:
     assert agent.sentinel_check(Deadline(host.clock, 10)) == "uwsgi (pid 9999) is suspended by SIGSTOP"
 
 
+def test_suspended_worker_of_a_healthy_instance_is_found_within_a_second(node: Node) -> None:
+    host = node.host
+    agent = KeystoneApi(context(host, "monitor"), Params(KeystoneApi.parameters, {}))
+    agent.liveness.healthy = True
+    main = agent.processes.pid()
+    host.files.put(f"/proc/{main}/task/{main}/children", "9999 ")
+    host.files.put("/proc/9999/stat", f"9999 (uwsgi) T {main} {main} {main}" + " 1" * 20)
+    began = host.clock.monotonic()
+    assert [bool(agent.sentinel_check(Deadline(host.clock, 10))) for _ in range(2)] == [False, True]
+    assert host.clock.monotonic() - began < 1
+
+
 def test_server_error_restarts_neither_the_instance_nor_a_silent_peer() -> None:
     cluster = FakeCluster(("n1", "n2"))
     first = Node("n1", cluster)

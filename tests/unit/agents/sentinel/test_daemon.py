@@ -326,6 +326,31 @@ def test_watch_leaves_no_thread_and_no_descriptor(node: Node) -> None:
     until(lambda: not pidfds() and len(os.listdir(f"/proc/{daemon.pid}/task")) <= threads)
 
 
+def test_process_is_watched_once_after_a_shortage_of_threads(node: Node) -> None:
+    shortage = node.directory / "shortage"
+    shortage.touch()
+    prelude = f"""
+import os, threading
+def start(thread, original=threading.Thread.start):
+    if thread.name == "exit of a" and os.path.exists({str(shortage)!r}):
+        raise RuntimeError("can't start new thread")
+    original(thread)
+threading.Thread.start = start
+"""
+    node.cluster("a", "b")
+    node.start(prelude=prelude)
+    child = node.child()
+    node.register("a", child.pid)
+    node.register("b", node.child().pid)
+    assert (node.state("a"), node.state("b")) == ("unwatched", "alive")
+    shortage.unlink()
+    until(lambda: node.state("a") == "alive", 20)
+    child.kill()
+    until(node.reported)
+    assert_no_new_reports(node)
+    assert node.reported() == [FAIL_A]
+
+
 def test_hang_shorter_than_check_timeout_is_not_reported(node: Node, service: Service) -> None:
     node.cluster("a")
     node.start()
@@ -759,6 +784,7 @@ def test_the_status_command(node: Node, capsys: pytest.CaptureFixture[str]) -> N
         (["s", "isolated_ports=,"], "isolated_ports"),
         (["s", "metrics_port=x"], "metrics_port"),
         (["s", "readiness_port=65536"], "readiness_port"),
+        (["s", "metrics_address=localhost"], "metrics_address"),
         (["s", "now"], "no parameter 'now'"),
     ],
 )

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from pathlib import Path
+from xml.etree.ElementTree import fromstring
 
 import pytest
 
 from quorate.agents.network.carrier import Carrier
 from quorate.agents.network.dns_alias import DnsAlias
+from quorate.agents.sentinel.observe.configuration import Settings
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.agents.sentinel.watch.health_lease import HealthLeases
 from quorate.agents.sentinel.watch.settled_checks import SettledChecks
@@ -19,6 +21,7 @@ from tests.support.fake_host import FakeCluster, FakeHost
 
 ALIAS = {"name": "api.test", "zone": "test", "server": "192.0.2.53", "addresses": "n1=192.0.2.1", "service_port": "80"}
 ADDRESSES = {"addresses": "203.0.113.10@eth1"}
+PAIR = '<nvpair name="addresses" value="203.0.113.10@eth1"/>'
 CARRIER = "/sys/class/net/eth1/carrier"
 
 
@@ -69,6 +72,24 @@ def test_carrier_monitor_runs_from_the_loss_until_it_has_deleted_the_attribute(h
     assert not is_leased(Carrier, ADDRESSES)
     run_action(Carrier, host, "monitor", ADDRESSES)
     assert is_leased(Carrier, ADDRESSES)
+
+
+@pytest.mark.parametrize(
+    ("content", "expected"),
+    [
+        (PAIR, True),
+        (f'<rule score="1"/>{PAIR}', False),
+        (f"{PAIR}</instance_attributes><instance_attributes>{PAIR}", False),
+        ('<nvpair id-ref="elsewhere"/>', False),
+    ],
+)
+def test_carrier_monitor_runs_if_its_addresses_are_not_plain(host, is_leased, content: str, expected: bool) -> None:
+    host.commands["attrd_updater"] = Result(0, "", "")
+    host.files.put(CARRIER, "1\n")
+    run_action(Carrier, host, "start", ADDRESSES)
+    cib = fromstring(f"""<cib><configuration><resources><primitive id="r1" provider="quorate" type="carrier">
+        <instance_attributes>{content}</instance_attributes></primitive></resources></configuration></cib>""")
+    assert any(is_leased(Carrier, given) for given in Settings(cib).carriers.values()) == expected
 
 
 def test_lease_ends_when_its_check_is_overdue(tmp_path: Path) -> None:
