@@ -84,9 +84,12 @@ class Disk:
         self.data.mkdir(mode=0o755)
 
     def mount(self) -> None:
-        """Mount the disk if it is not mounted."""
+        """Mount the disk if it is not mounted.
+
+        Like a disk with a protected cache, it gets no flush requests. Each one would make the host sync the image.
+        """
         if not self.mounted:
-            _command("mount", "-o", "loop", str(self.image), str(self.mount_point))
+            _command("mount", "-o", "loop,nobarrier", str(self.image), str(self.mount_point))
 
     def unmount(self) -> None:
         """Unmount the disk if it is mounted."""
