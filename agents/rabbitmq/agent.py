@@ -32,6 +32,8 @@ if TYPE_CHECKING:
 
 # The CLI tools listen on one of these while they run: https://www.rabbitmq.com/docs/networking#ports
 CLI_PORTS = range(35672, 35683)
+# Seconds between the sentinel's questions whether the broker has lost one of its own processes.
+LOSS_INTERVAL = 5.0
 
 
 class RabbitMQ(Clustered):
@@ -104,6 +106,8 @@ class RabbitMQ(Clustered):
         self._endpoint: tuple[str, int] | None = None
         self._inspected: Status = {}
         self._readiness: BrokerReadiness | None = None
+        self._lost_processes = ""
+        self._ask_for_losses_at = 0.0
 
     @property
     def broker(self) -> Broker:
@@ -405,7 +409,14 @@ class RabbitMQ(Clustered):
             # The check has timed out, so the broker is not paused: a paused broker refuses a connection at once. There
             # is also no time left for another check.
             return problem
-        return "" if problem and self.broker.is_paused() else problem
+        if problem:
+            return "" if self.broker.is_paused() else problem
+        if self._lost_processes or self.host.clock.monotonic() >= self._ask_for_losses_at:
+            from quorate.agents.rabbitmq.checks import lost_processes
+
+            self._lost_processes = lost_processes.describe(self.broker, "sentinel")
+            self._ask_for_losses_at = self.host.clock.monotonic() + LOSS_INTERVAL
+        return self._lost_processes
 
     def needs_monitor(self) -> bool:
         # A real monitor has to run to clear these markers.

@@ -1,4 +1,4 @@
-"""A broker that has lost a routing table is restarted. Deleting the sentinel's test route restarts none."""
+"""A broker that has lost a routing table or a process is restarted. Deleting the test route restarts none."""
 
 from __future__ import annotations
 
@@ -34,6 +34,18 @@ def test_only_the_broker_that_has_lost_a_table_is_restarted(lab: Lab, table: str
     wait_until(f"a new broker on {sick}", lambda: broker_process(lab, sick) not in ("", before[sick]))
     sentinels.await_recovery(lab, 360)
     assert int(evaluate(lab, sick, f"ets:info({table}, size).")) > 0
+    assert [broker_process(lab, node) for node in others] == [before[node] for node in others]
+
+
+def test_only_the_broker_that_has_given_up_a_process_is_restarted(lab: Lab) -> None:
+    """Regression: after a short lack of file descriptors, no new queue worked, and the broker counted as ready."""
+    *others, sick = lab.nodes
+    before = {node: broker_process(lab, node) for node in lab.nodes}
+    crashes = "[begin catch exit(whereis(vm_memory_monitor), kill), timer:sleep(50) end || _ <- lists:seq(1, 15)], ok."
+    evaluate(lab, sick, crashes)
+    wait_until(f"a new broker on {sick}", lambda: broker_process(lab, sick) not in ("", before[sick]))
+    sentinels.await_recovery(lab, 360)
+    assert evaluate(lab, sick, "is_pid(whereis(vm_memory_monitor)).") == "true"
     assert [broker_process(lab, node) for node in others] == [before[node] for node in others]
 
 

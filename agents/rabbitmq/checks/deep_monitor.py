@@ -1,7 +1,8 @@
 """The monitors at depth 10 (partitions, alarms, a test message) and depth 20 (also queues and configuration).
 
 Problems are reported as OCF_DEGRADED, because a restart would not fix them. The monitor fails only if the broker
-rejects ``cluster_status``, is unresponsive twice in a row without being overloaded, or serves as a minority.
+rejects ``cluster_status``, is unresponsive twice in a row without being overloaded, serves as a minority, or has lost
+one of its own processes.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from contextlib import suppress
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
-from quorate.agents.rabbitmq.checks import partitions, tls_check
+from quorate.agents.rabbitmq.checks import lost_processes, partitions, tls_check
 from quorate.agents.rabbitmq.checks.status_cache import StatusCache, read_links
 from quorate.agents.rabbitmq.queues import policies
 from quorate.agents.rabbitmq.queues.queue_check import MIN_COMMAND_TIME, OutOfTime, QueueCheck, run_check
@@ -75,6 +76,8 @@ class DeepMonitor:
         # Probes and manual calls always query the broker.
         if self._broker.context.recurring:
             self._cache.load()
+        if self._depth < 20 and (lost := lost_processes.describe(self._broker, "monitor")):
+            raise OcfError(ERR_GENERIC, lost)
         status, problems = self._check_service()
         if self._depth < 20:
             problems = self._check_vhosts() + problems

@@ -67,7 +67,7 @@ def test_depth_10_without_credentials_only_queries_the_status(cluster: FakeClust
     node = started(cluster)
     node.host.ran.clear()
     assert node.act("monitor", depth=10) == (SUCCESS, "")
-    assert [argv[4] for argv in node.host.ran] == ["cluster_status"]
+    assert [argv[4] for argv in node.host.ran if argv[0] != "erl_call"] == ["cluster_status"]
     assert amqp.calls == []
 
 
@@ -251,7 +251,7 @@ class MonitorRunner:
         self.node.host.ran.clear()
         self.amqp.calls.clear()
         assert self.node.act("monitor", depth=depth, credentials_file=LOGIN, recurring=recurring)[0] == rc
-        return [argv[4] for argv in self.node.host.ran]
+        return [argv[4] for argv in self.node.host.ran if argv[0] != "erl_call"]
 
 
 @pytest.fixture
