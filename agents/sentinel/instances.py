@@ -324,7 +324,8 @@ class Instances:
             member.refresh()
             if member.engine:
                 self._last_engines = {**self._last_engines, member.agent.name: member.engine}
-        if has_changed or self._failing_peers:
+        # A peer whose instance fails waits for the result of the same check here.
+        if has_changed or any(name == instance.name for _, name in self._failing_peers):
             self.on_change()
         if instance.tracker.verdict.state == READY:
             self._steer(instance)

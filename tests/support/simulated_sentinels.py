@@ -62,6 +62,7 @@ class Site:
         self.faults: list[Fault] = []
         self.silent: set[str] = set()
         self.absent: set[str] = set()
+        self.lost: set[str] = set()
         self.deaf: set[tuple[str, str]] = set()
         self.confirmations: dict[tuple[str, str], Confirmation | None] = {}
         self.verdicts: dict[tuple[str, str], ReadinessVerdict] = {}
@@ -159,6 +160,7 @@ class Site:
             reports={node: own, **heard},
             silent={peer: report for peer, (_, report) in known.items() if peer not in heard},
             absent=frozenset(self.absent),
+            lost=frozenset(self.lost),
             eviction_obstacle=self.eviction_obstacle,
         )
         sentinel.tolerances = tolerances(situation)

@@ -14,7 +14,8 @@ A sentinel votes to cut off a member if all of these conditions hold:
    A broker with hundreds of clients is late only after up to 4 s (LATE_PER_CLIENT), and both steps follow that much
    later.
    The member's own sentinel can supply the evidence too: its readiness check or its requests to the peers are late
-   for as long, unlike those of the other nodes. A member that reports a defect which needs a restart qualifies at once.
+   for as long, unlike those of the other nodes. A member that reports a defect which needs a restart qualifies at once,
+   and so does one whose node has left Corosync uncleanly.
 2. The member does harm. On every other member, the readiness check or a request to the member's queue has been late for
    1.25 s (WITHDRAW_AFTER). Alternatively, another member reports blocked clients, or the member reports such a defect.
 3. The other members are a majority of the configured members, their sentinels hear each other, and each has just
@@ -122,7 +123,7 @@ def judge(situation: Situation, previous: Judgement) -> Judgement:
     due = []
     to_confirm = set()
     for service in situation.clusters.keys() - judgement.bans_in_force().keys():
-        if suspicion := _strongest(situation, suspicions, service):
+        if suspicion := _strongest(situation, suspicions, service) or _lost_member(situation, service):
             waits = [
                 rule.waiting_time(situation, node, service, suspicion.node)
                 for node in _others(situation, service, suspicion.node)
@@ -279,6 +280,18 @@ def _strongest(situation: Situation, suspicions: Collection[Suspicion], service:
         if each.service == service or each.fails_peers()
     ]
     return max(relevant, key=lambda suspicion: suspicion.seconds, default=None)
+
+
+def _lost_member(situation: Situation, service: str) -> Suspicion | None:
+    """Return a suspicion of a member whose node is lost. Nobody measures it, and fencing may end it at any moment."""
+    node = min(situation.lost & situation.clusters[service], default="")
+    if not node:
+        return None
+    witnesses = tuple(sorted(situation.reports))
+    evidence = "Its node has left Corosync"
+    return Suspicion(
+        node=node, service=service, request=Request.PLAIN, seconds=WINDOW, witnesses=witnesses, evidence=evidence
+    )
 
 
 def _does_harm(situation: Situation, service: str, node: str, waits: Collection[float]) -> bool:

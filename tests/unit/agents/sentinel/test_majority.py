@@ -130,6 +130,22 @@ def test_ban_lasts_while_the_node_is_away_and_ends_with_its_return(banned: Site)
     assert not banned.banned("galera")
 
 
+def test_member_of_a_lost_node_is_cut_off_once_it_holds_up_the_others() -> None:
+    """A node whose Corosync has died keeps working until fencing cuts its power."""
+    site = Site()
+    site.absent = site.lost = site.silent = {"n3"}
+    site.run(10)
+    assert not site.steps()
+    assert not site.sentinels["n1"].judgement.to_confirm
+    site.faults = [holds_up(site, "n3", "galera")]
+    site.run(2)
+    assert site.steps() == {(EscalationStep.CUT_OFF, "n3", "galera")}
+    site.absent, site.lost, site.silent = set(), set(), set()
+    site.restart("n3")
+    site.run(1)
+    assert not site.banned("galera")
+
+
 @pytest.mark.parametrize("node", ["n1", "n3"])
 def test_restarted_sentinel_takes_up_the_ban(banned: Site, node: str) -> None:
     banned.restart(node)
