@@ -28,6 +28,10 @@ def partitions(lab: Lab) -> dict[str, list[str]]:
     return dict(json.loads(output)["partitions"])
 
 
+def exited(lab: Lab) -> list[str]:
+    return [node for node in lab.nodes if lab.exec(node, ["pgrep", "-f", "[b]eam.*rabbit boot"], check=False).rc]
+
+
 @pytest.mark.stage("mirrors")
 def test_minority_broker_restarts_and_rejoins_the_majority(maintenance: Lab) -> None:
     """It never paused, so RabbitMQ would leave it partitioned. Messages confirmed by the majority must survive."""
@@ -84,13 +88,28 @@ def test_one_broker_exits_in_a_partial_partition_and_the_others_keep_serving(mai
     queues = {"replicated": REPLICATED_TYPE, "quorum-queue": "quorum"}
     for queue, kind in queues.items():
         fill(lab, "n1", queue, count=50, kind=kind)
-
-    def exited() -> list[str]:
-        return [node for node in lab.nodes if lab.exec(node, ["pgrep", "-f", "[b]eam.*rabbit boot"], check=False).rc]
-
     with dropping(lab, Drops(bridge(("n2", "n3", "n1")), Port("tcp", 25672))):
-        lab.wait_for(lambda: [] if exited() else ["all brokers run"], HANG_DURATION + 10)
+        lab.wait_for(lambda: [] if exited(lab) else ["all brokers run"], HANG_DURATION + 10)
         for queue in queues:
             publish(lab, "n1", queue, 50)
-        assert exited() in (["n2"], ["n3"])
+        assert exited(lab) in (["n2"], ["n3"])
     assert [message_count(lab, "n1", queue) for queue in queues] == [100, 100]
+
+
+@pytest.mark.skipif(not HAS_MIRRORS, reason="Only a broker with mirrored queues has the guard")
+def test_broker_that_wakes_after_its_peers_have_dropped_it_exits_at_once(maintenance: Lab) -> None:
+    """Regression: it served its own copies of the queues until the next deep monitor, and confirmed casts were lost."""
+    lab = maintenance
+    fill(lab, "n1", "replicated", count=50, kind=REPLICATED_TYPE)
+    pid = pid_of(lab, "rabbitmq")
+    # Without its node monitor, the broker cannot pause, which it does only if it wins a race with the reconnection.
+    lab.exec(NODE, ["rabbitmqctl", "-q", "eval", "sys:suspend(rabbit_node_monitor)."], timeout=30)
+    lab.exec(NODE, ["kill", "-STOP", pid])
+    try:
+        time.sleep(HANG_DURATION)
+    finally:
+        lab.exec(NODE, ["kill", "-CONT", pid])
+    lab.exec("n1", ["rabbitmqctl", "-q", "eval", "net_adm:ping(rabbit@n3)."], timeout=30)
+    lab.wait_for(lambda: [] if exited(lab) == [NODE] else [f"the brokers that have exited are {exited(lab)}"], 3)
+    publish(lab, "n1", "replicated", 50)
+    assert message_count(lab, "n1", "replicated") == 100

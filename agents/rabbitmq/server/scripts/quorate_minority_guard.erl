@@ -14,7 +14,10 @@
 %% from its tables, which list it as the live leader of its queues. They add empty mirrors, and promote one when it
 %% dies.
 %%
-%% Two Erlang processes in the broker's VM prevent all three. A channel that opens and publishes in the few milliseconds
+%% A broker that wakes after its peers have timed it out reconnects before it counts them, so it never pauses. It then
+%% leads its own copy of each queue, and its processes still reach those of the majority's queues.
+%%
+%% Two Erlang processes in the broker's VM prevent all four. A channel that opens and publishes in the few milliseconds
 %% before the listeners close is not covered. Neither process starts on RabbitMQ 4, which has no mirrored queues.
 -module(quorate_minority_guard).
 % RabbitMQ's registry demands this attribute. `make check` compiles without RabbitMQ, which defines the behaviour.
@@ -58,6 +61,7 @@ await_boot() ->
 watch_peers() ->
   receive
     {nodedown, Lost} -> catch protect_queues(Lost);
+    {nodeup, Peer} -> spawn_urgent(fun() -> catch exit_if_left_behind(Peer) end);
     _ -> ok
   end,
   watch_peers().
@@ -89,6 +93,18 @@ exit_if_partial_partition(Lost, Peer) ->
   lists:member(Lost, rpc:call(Peer, erlang, nodes, []))
     andalso rpc:call(Peer, rpc, call, [Lost, rabbit, is_running, []])
     andalso exit_broker("Partial partition", Lost).
+
+% While a broker boots, Mnesia lists only the members that it has reached so far. So both must have booted. One peer's
+% word is not enough, because after a partial partition the two ends would each say this of the other.
+exit_if_left_behind(Peer) ->
+  {ok, pause_minority} = application:get_env(rabbit, cluster_partition_handling),
+  ready = rabbit_boot_state:get(),
+  Members = mnesia:system_info(db_nodes),
+  true = lists:member(Peer, Members) andalso rpc:call(Peer, rabbit, is_running, []),
+  Others = rpc:call(Peer, mnesia, system_info, [running_db_nodes]) -- [node()],
+  {Views, _} = rpc:multicall(Others, mnesia, system_info, [running_db_nodes]),
+  2 * length([View || View <- Views, is_list(View), not lists:member(node(), View)]) > length(Members)
+    andalso rabbit_boot_state:get() =:= ready andalso exit_broker("The majority has gone on without this broker", Peer).
 
 % This ends with the pause, which stops Mnesia. If the peers return earlier, a broker that has begun to stop exits
 % before they can load its tables. One that has not will not pause either, so it reopens its listeners.
