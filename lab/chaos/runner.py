@@ -176,6 +176,9 @@ class _Run:
         try:
             with self.progress.step("load before the fault"):
                 self._measure_baseline(self._start_load())
+                if self.halvings:
+                    # The servers still have the backlog of the higher rates, which would count as the fault's outage.
+                    self._wait_for_good_requests()
             judged = [recorder for recorder in self.recorders if recorder.workload.name != STOCK_RPC]
             sampler = StatusSampler(self.cluster, self.log, self.progress, judged, self.scenario.deadline)
             sampling = sampler.running() if _judges_status(self.scenario, self.cluster) else nullcontext()
