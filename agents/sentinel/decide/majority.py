@@ -283,7 +283,7 @@ def _strongest(situation: Situation, suspicions: Collection[Suspicion], service:
 
 
 def _lost_member(situation: Situation, service: str) -> Suspicion | None:
-    """Return a suspicion of a member whose node is lost. Nobody measures it, and fencing may end it at any moment."""
+    """Return a suspicion of a member whose node is lost. No peer measures it, and fencing may end it at any time."""
     node = min(situation.lost & situation.clusters[service], default="")
     if not node:
         return None
