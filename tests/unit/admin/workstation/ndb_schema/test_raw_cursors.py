@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import getpass
 import os
 import subprocess
 from collections.abc import Iterator
@@ -16,6 +15,7 @@ from sqlalchemy import create_engine, text
 from sqlalchemy.engine import Connection, Engine
 from sqlalchemy.exc import DBAPIError, IntegrityError, InvalidRequestError
 
+from tests.support.mariadb import private_options
 from tests.support.waiting import until
 
 SERVER = "/usr/sbin/mariadbd"
@@ -42,9 +42,9 @@ FAILS_ONCE = text("SELECT fails_once()")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     """The socket of a server that has no accounts and no network."""
     home = tmp_path_factory.mktemp("db")
-    options = ["--no-defaults", f"--user={getpass.getuser()}", f"--datadir={home}/data", "--innodb-log-file-size=8M"]
+    options = ["--no-defaults", *private_options(home), "--innodb-log-file-size=8M"]
     subprocess.run(["mariadb-install-db", *options, "--skip-test-db"], capture_output=True, check=True)
-    argv = [SERVER, *options, f"--socket={home}/socket", "--skip-networking", "--skip-grant-tables"]
+    argv = [SERVER, *options, "--skip-networking", "--skip-grant-tables"]
     with subprocess.Popen(argv) as process:
         try:
             until((home / "socket").exists, 60)

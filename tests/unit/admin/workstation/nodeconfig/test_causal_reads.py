@@ -15,6 +15,7 @@ import pytest
 
 from quorate.admin.workstation.nodeconfig.database import ACCOUNTS, GALERA_OPTIONS
 from tests.support.bridged_hosts import BridgedHosts
+from tests.support.mariadb import private_options
 from tests.support.rendered_files import files
 from tests.support.waiting import until
 
@@ -43,8 +44,7 @@ class Member:
         self.socket = home / "socket"
         self._log = home / "log.err"
         self.rendered = files(node, tls="none", config=SMALL)
-        self.options = [f"--defaults-file={home}/my.cnf", "--user=root", f"--datadir={self.data}"]
-        self.options += [f"--log-error={self._log}", f"--socket={self.socket}"]
+        self.options = [f"--defaults-file={home}/my.cnf", *private_options(home), f"--log-error={self._log}"]
         self._hosts = hosts
         self._host = HOSTS[node]
         (home / "my.cnf").write_text(self.rendered[GALERA_OPTIONS])

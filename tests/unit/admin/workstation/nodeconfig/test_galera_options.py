@@ -11,6 +11,7 @@ import pytest
 
 from quorate.admin.workstation.nodeconfig.database import ACCOUNTS, GALERA_OPTIONS
 from tests.support.bridged_hosts import BridgedHosts
+from tests.support.mariadb import private_options
 from tests.support.rendered_files import files
 from tests.support.waiting import until
 
@@ -28,7 +29,7 @@ def sql(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sql]:
     small = "{galera: {innodb_log_file_size: 8M, wsrep_provider_options: gcache.size=8M}}"
     rendered = files("a", tls="none", config=small)
     (home / "my.cnf").write_text(rendered[GALERA_OPTIONS])
-    options = [f"--defaults-file={home}/my.cnf", "--user=root", f"--datadir={home}/data", f"--log-error={home}/log"]
+    options = [f"--defaults-file={home}/my.cnf", *private_options(home), f"--log-error={home}/log"]
     socket = f"--socket={home}/socket"
 
     def run(statements: str, database: str = "nova") -> str:
@@ -39,7 +40,7 @@ def sql(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sql]:
         hosts.add_own_addresses()
         with hosts.on("n1"):
             subprocess.run(["mariadb-install-db", *options, "--skip-test-db"], capture_output=True, check=True)
-            server = subprocess.Popen(["/usr/sbin/mariadbd", *options, socket, "--wsrep-cluster-address=gcomm://"])
+            server = subprocess.Popen(["/usr/sbin/mariadbd", *options, "--wsrep-cluster-address=gcomm://"])
         try:
             until(lambda: not run("SELECT * FROM db", "mysql"), 60)
             assert run(rendered[ACCOUNTS], "mysql") == ""
