@@ -6,8 +6,6 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from quorate.agents.rabbitmq import election, removal
 from quorate.agents.rabbitmq.booting import BootRunner
 from quorate.agents.rabbitmq.coordinator import POLL_INTERVAL, Coordinator
@@ -31,10 +29,6 @@ from quorate.agents.rabbitmq.state import (
 from quorate.lib.ocf.daemon import Daemon
 from quorate.lib.probes.tcp import accepts, tcp_check
 from quorate.lib.rc import ERR_GENERIC, OcfError
-
-if TYPE_CHECKING:
-    pass
-
 
 # Seconds for a test connection to a peer: long enough for TCP to repeat a lost connection request three times.
 LINK_TIMEOUT = 8.0
