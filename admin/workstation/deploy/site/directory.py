@@ -122,17 +122,17 @@ class SiteDirectory:
         secrets = self.secrets()
         if corosync.KEY_SECRET not in secrets:
             return TlsMode.SERVICES
-        if tls.CA_SECRET not in secrets:
-            return TlsMode.SST
-        # Prefer the TLS mode of the deployed CIB, because the secrets keep their CA after TLS has been switched off. If
-        # that CIB is unreadable, the deployment reports the error later.
+        # The secrets are the last resort: they keep their CA after TLS has been switched off, and lack it while the
+        # operator has it generated anew.
+        by_secrets = TlsMode.SERVICES if tls.CA_SECRET in secrets else TlsMode.SST
+        # If the deployed CIB is unreadable, the deployment reports the error later.
         with suppress(Problem):
             if (deployed := self.deployed_cib()) is not None:
-                return tls_of_cluster(deployed)
+                return tls_of_cluster(deployed, without_services=by_secrets)
         with self._access():
-            is_rendered = any(self.path.glob(f"nodes/*/files{corosync.CONFIGURATION}"))
-            has_ca = any(self.path.glob(f"nodes/*/files{CA_FILE}"))
-        return TlsMode.SST if is_rendered and not has_ca else TlsMode.SERVICES
+            if not any(self.path.glob(f"nodes/*/files{corosync.CONFIGURATION}")):
+                return by_secrets
+            return TlsMode.SERVICES if any(self.path.glob(f"nodes/*/files{CA_FILE}")) else TlsMode.SST
 
     def save_secrets(self, values: Mapping[str, bytes]) -> None:
         """Make *values* the content of ``secrets``.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from datetime import datetime, timedelta
 from pathlib import Path
 
@@ -53,6 +54,20 @@ def test_an_existing_site_keeps_its_files_and_gets_a_warning(tmp_path: Path) -> 
     assert "add 'tls: services'" in render(tmp_path).output
     assert node_files(tmp_path) == before
     assert CA_FILE not in before
+
+
+@pytest.mark.parametrize("is_deployed", [False, True])
+def test_a_site_without_its_ca_gets_a_new_one_and_keeps_tls(tmp_path: Path, is_deployed: bool) -> None:
+    render(tmp_path)
+    before = node_files(tmp_path)
+    if is_deployed:
+        SiteDirectory(tmp_path / "site").write(DEPLOYED_CIB, render_cib(build(topology(tls="services"))))
+        shutil.rmtree(tmp_path / "site/nodes")
+    shutil.rmtree(tmp_path / "site/secrets/service-tls")
+    assert "without TLS" not in render(tmp_path).output
+    after = node_files(tmp_path)
+    assert after.keys() == before.keys()
+    assert after[CA_FILE] != before[CA_FILE]
 
 
 def test_a_site_whose_tls_was_switched_off_is_not_switched_back(tmp_path: Path) -> None:
