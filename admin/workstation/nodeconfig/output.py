@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+from quorate.admin.workstation.nodeconfig import rabbitmq
 from quorate.admin.workstation.nodeconfig.corosync import KEY_SECRET
 from quorate.admin.workstation.nodeconfig.installer import install_script
 from quorate.admin.workstation.nodeconfig.render import HYPERVISORS, Rendered, render
@@ -44,7 +45,7 @@ def render_to(topology: Topology, directory: Path, *, offline: bool = False) -> 
     """Render *topology* into *directory*, and return the result and the names of the newly generated secrets.
 
     Everything is readable only by the current user. Concurrent calls wait for each other. *offline* says that the
-    machines have not been examined, so a new site gets the queues that every version of RabbitMQ replicates.
+    machines have not been examined, so a new broker gets the queues that every version of RabbitMQ replicates.
 
     Raises:
         Problem: Rendering or writing failed. *directory* is then as it was before.
@@ -58,7 +59,8 @@ def render_to(topology: Topology, directory: Path, *, offline: bool = False) -> 
             _require_ours(nodes)
             existing = read_secrets(store)
             secrets = Secrets(existing, str(store))
-            if offline and KEY_SECRET not in existing and "rabbitmq" in Site(topology).services:
+            has_used_broker = existing.keys() >= {KEY_SECRET, rabbitmq.PASSWORD_SECRET}
+            if offline and not has_used_broker and "rabbitmq" in Site(topology).services:
                 secrets.file(ANY_BROKER, bytes)
             rendered = render(topology, secrets)
             with tempfile.TemporaryDirectory(prefix=".render-", dir=directory) as temporary:

@@ -18,14 +18,15 @@ from quorate.lib.errors import Problem
 from quorate.lib.system.addresses import numeric
 
 AMQP_USER = "openstack"
+PASSWORD_SECRET = "amqp-password"
 HYPERVISOR_USER = "hypervisor"
 _CONTROLLER_TOPICS = r"(conductor|scheduler|q-(\w+-)?plugin|q-server-|cinder|heat|engine)"
 # A hypervisor's permissions in RabbitMQ, as regular expressions. They list the forbidden names instead of the allowed
 # ones, because any driver can add its own topics.
-HYPERVISOR_DECLARES = rf"^(?!{_CONTROLLER_TOPICS}(?!_fanout$))"
+HYPERVISOR_DECLARES = rf"^(?!{_CONTROLLER_TOPICS})|^scheduler_fanout$"
 """The names that a hypervisor may create, bind or delete.
 
-The controllers' queues are excluded. Their fanout exchanges are allowed, because a sender declares the exchange.
+The controllers' queues are excluded. nova-compute sends to one fanout exchange of the controllers, and must declare it.
 """
 HYPERVISOR_CONSUMES = rf"^(?!{_CONTROLLER_TOPICS}|(versioned_)?notifications\.)"
 HYPERVISOR_SUBSCRIBES = rf"^(?!{_CONTROLLER_TOPICS}|[#*])"
@@ -191,7 +192,7 @@ def _distribution_files(host: Host, secrets: Secrets, user: str) -> Iterator[Con
 
 def login(secrets: Secrets) -> tuple[str, str]:
     """Return the user and the password of the services and the monitor."""
-    return secrets.account(AMQP_USER), secrets.password("amqp-password", forbidden=_NOT_IN_PASSWORDS)
+    return secrets.account(AMQP_USER), secrets.password(PASSWORD_SECRET, forbidden=_NOT_IN_PASSWORDS)
 
 
 def hypervisor_login(site: Site, secrets: Secrets) -> tuple[str, str]:

@@ -16,13 +16,13 @@ from quorate.lab.workloads.amqp import PORT
 from tests.support.lab.release import REPLICATED_TYPE
 
 
-def channel(lab: Lab, node: str, heartbeat: int = 10) -> BlockingChannel:
+def channel(lab: Lab, node: str, heartbeat: int = 10, login: tuple[str, str] | None = None) -> BlockingChannel:
     """Open a channel with short timeouts. It must not stay idle for more than *heartbeat* seconds, unless that is 0."""
     parameters = pika.ConnectionParameters(
         lab.address(node),
         port=client_port(PORT, lab.ca_file),
         ssl_options=pika.SSLOptions(tls_context(lab.ca_file), lab.address(node)) if lab.ca_file else None,
-        credentials=pika.PlainCredentials(AMQP_USER, lab.secrets.amqp_password),
+        credentials=pika.PlainCredentials(*login or (AMQP_USER, lab.secrets.amqp_password)),
         socket_timeout=5,
         stack_timeout=10,
         heartbeat=heartbeat,

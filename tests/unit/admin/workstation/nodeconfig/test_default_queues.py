@@ -30,6 +30,11 @@ def test_a_new_site_gets_the_queues_that_every_version_replicates(tmp_path: Path
     assert not has_quorum_queues(tmp_path, services=mirrored)
 
 
+def test_a_broker_that_is_added_to_a_site_gets_them_too(tmp_path: Path) -> None:
+    render_to(topology(services="{galera: {}, keystone: {}}"), tmp_path, offline=True)
+    assert has_quorum_queues(tmp_path)
+
+
 def test_an_existing_site_keeps_its_queues(tmp_path: Path) -> None:
     render_to(topology(), tmp_path)
     assert not has_quorum_queues(tmp_path)
