@@ -55,6 +55,9 @@ _QUORUM_QUEUES = {
 # Retry Nova's calls to other services. A failover breaks the requests in progress, and Nova would otherwise put the
 # affected servers in ERROR.
 _RETRIES = {"connect_retries": "4", "status_code_retries": "4", "timeout": "30"}
+# Nova repeats a call to Neutron after its own timeout too, even a call that creates a port. So wait for longer than the
+# proxy does, whose status 504 is not repeated.
+_NEUTRON_RETRIES = {"http_retries": "4", "timeout": "80"}
 _RECYCLE_TIME = "30"
 _AUTH_PLUGIN = "quorate_password"
 """See :mod:`quorate.admin.installer.auth_plugin`."""
@@ -451,7 +454,7 @@ def _nova_clients(site: Site, login: dict[str, str], locate: Locate) -> Sections
     sections = {"service_user": login | _SERVICE_USER, "keystone": _unless_empty("cafile", login.get("cafile", ""))}
     clients = (
         ("placement", "placement", login | _RETRIES),
-        ("neutron", "neutron-api", login | {"http_retries": "4", "timeout": "30"}),
+        ("neutron", "neutron-api", login | _NEUTRON_RETRIES),
         ("cinder", "cinder-api", login),
         # Nova calls Glance with the user's token.
         ("glance", "glance-api", {"num_retries": "4", "timeout": "60"}),

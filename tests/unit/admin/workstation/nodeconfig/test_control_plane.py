@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from configparser import ConfigParser
 
 import pytest
@@ -169,6 +170,15 @@ def test_consoles_listen_where_the_proxy_connects() -> None:
     nova = sections_of(FILES[HYPERVISORS][NOVA_CONF])
     assert nova["vnc"]["server_listen"] == nova["vnc"]["server_proxyclient_address"] == "$my_ip"
     assert not nova["spice"].getboolean("enabled")
+
+
+def test_nova_waits_for_neutron_longer_than_the_proxy_does() -> None:
+    """Nova repeats a request after its own timeout, so a slow Neutron would create a port several times."""
+    topology = parse_topology(NODES + NOVA.replace("placement: {}", "neutron-api: {}"))
+    files = {file.path: file.content.decode("latin-1") for file in render(topology, Secrets({})).files["a"]}
+    proxy = files["/etc/haproxy/haproxy.cfg"]
+    waits = (max(map(int, re.findall(rf"timeout {phase} (\d+)s", proxy))) for phase in ("queue", "connect", "server"))
+    assert sections_of(files[NOVA_CONF])["neutron"].getint("timeout") > sum(waits)
 
 
 def test_a_network_does_not_depend_on_one_dhcp_agent() -> None:
