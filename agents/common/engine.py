@@ -80,6 +80,7 @@ class Engine:
         client_service: The service through which the clients use this one, if they do not connect to it themselves.
         longest_catch_up: The most seconds for which the member may still be late after a long task, if that is more
             than a moment.
+        has_shared_tasks: A task can delay all members alike, and end on one member later than on the others.
     """
 
     nodes: tuple[str, ...]
@@ -88,6 +89,7 @@ class Engine:
     serves_hypervisors: bool = False
     client_service: str = ""
     longest_catch_up: float = 0.0
+    has_shared_tasks: bool = False
 
     def probes(self, peer: Peer) -> Mapping[Request, Probe]:
         """Return the probes of *peer*. This does no I/O."""

@@ -64,7 +64,7 @@ class GaleraEngine(Engine):
         datadir: Datadir,
         evictor: Evictor,
     ) -> None:
-        super().__init__(nodes=nodes, replication_ports=(group_port,), client_ports=(port,))
+        super().__init__(nodes=nodes, replication_ports=(group_port,), client_ports=(port,), has_shared_tasks=True)
         self._host = host
         self._client = client
         self._waits = waits

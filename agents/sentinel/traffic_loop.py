@@ -211,9 +211,9 @@ class TrafficLoop:
         instances.follow(view)
         self._enforcer.act(view, self.lost_nodes.blocks())
         self._addresses.act(situation, view.judgement, settings.addresses, view.findings)
-        for member in instances.members.values():
-            if member.agent.name in view.judgement.to_confirm and not self._own.restriction:
-                member.confirm(situation.now)
+        for member in instances.members.values() if not self._own.restriction else ():
+            waited = rule.waiting_time(situation, situation.node, member.agent.name)
+            member.confirm(situation.now, is_needed=member.agent.name in view.judgement.to_confirm, waited=waited)
         eviction = majority.agreed(situation, WHOLE_NODE)
         if eviction and eviction.node != situation.node and not self._decisions.eviction_obstacle():
             self._decisions.evict(eviction, settings.node_ids[eviction.node])

@@ -17,6 +17,8 @@ from quorate.lib.system.deadline import Deadline
 
 CONFIRMATION_LIFETIME = 4.0
 """Seconds for which a confirmation is valid, counted from the start of the query."""
+TASK_LIFETIME = 3 * CONFIRMATION_LIFETIME
+"""Seconds for which a task is reported without a new answer. A busy server answers slowly, and is asked less often."""
 CONFIRMATION_INTERVAL = 0.9
 KILL_TIMEOUT = 10.0
 PEAK_LIFETIME = 300.0
@@ -66,25 +68,35 @@ class LocalMember:
         clients = self.engine.clients()
         if clients >= self._most_clients or now - self._most_clients_at > PEAK_LIFETIME:
             self._most_clients, self._most_clients_at = clients, now
-        asked_at, confirmation = self._confirmation
         return Member(
             nodes=self.engine.nodes,
             since=self._since,
             client_service=self.engine.client_service,
             test_queue=self._test_queue,
             clients=self._most_clients,
-            confirmation=confirmation if now - asked_at <= CONFIRMATION_LIFETIME else None,
+            confirmation=self._valid_confirmation(now),
         )
 
-    def confirm(self, now: float) -> None:
-        """Ask the server for its state in the background, if that is due."""
-        if now >= self._confirm_at:
+    def confirm(self, now: float, *, is_needed: bool, waited: float) -> None:
+        """Ask the server for its state in the background, if that *is_needed* for a decision and is due.
+
+        Also look for a shared task once the node's own work has *waited* for long. The last member to finish such a
+        task is suspected as soon as the others have finished, and its excuse must be known by then.
+        """
+        may_run_task = self.engine and self.engine.has_shared_tasks and waited >= CUT_OFF_AFTER
+        if (is_needed or may_run_task) and now >= self._confirm_at:
             self._tasks.start(f"confirm the data of {self.agent.context.instance}", self._confirm)
 
     def kill(self) -> None:
         """Kill the server, and close its sockets."""
         self.agent.deadline = Deadline(time, KILL_TIMEOUT)
         self.agent.processes.cut_off()
+
+    def _valid_confirmation(self, now: float) -> Confirmation | None:
+        asked_at, confirmation = self._confirmation
+        if now - asked_at <= CONFIRMATION_LIFETIME:
+            return confirmation
+        return Confirmation(is_current=False, task=self._task) if now - self._task_seen_at <= TASK_LIFETIME else None
 
     def _confirm(self) -> None:
         assert self.engine
@@ -104,7 +116,7 @@ class LocalMember:
         assert self.engine
         length = self._task_seen_at - self._task_began_at if self._task_seen_at > NEVER else 0.0
         catch_up = max(CUT_OFF_AFTER, min(CATCH_UP_SHARE * length, self.engine.longest_catch_up))
-        had_task = now - self._task_seen_at <= max(2 * CONFIRMATION_LIFETIME, catch_up)
+        had_task = now - self._task_seen_at <= max(TASK_LIFETIME, catch_up)
         if confirmation.task:
             if not had_task:
                 self._task_began_at = now

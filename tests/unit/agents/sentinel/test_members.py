@@ -28,6 +28,30 @@ def test_a_task_excuses_the_member_until_it_has_had_time_to_catch_up(monkeypatch
     assert reported == ["", *["is booting"] * (seconds + excused), ""]
 
 
+def test_a_task_is_still_reported_while_the_busy_server_answers_slowly(monkeypatch):
+    clock = FakeClock()
+    monkeypatch.setattr(members, "time", clock)
+    engine = Engine(nodes=("n1",))
+    engine.confirm = lambda deadline: Confirmation(is_current=True, task="runs a schema change")
+    member = members.LocalMember(SimpleNamespace(log=RecordingLog(), engine=lambda: engine), lambda: None)
+    member.refresh()
+    member._confirm()
+    reported = [member.report(clock.monotonic() + age).confirmation for age in (4, 12, 13)]
+    assert reported == [engine.confirm(None), Confirmation(is_current=False, task="runs a schema change"), None]
+
+
+@pytest.mark.parametrize(("has_shared_tasks", "waited", "asks"), [(True, 3, True), (True, 1, False), (False, 8, False)])
+def test_a_shared_task_is_looked_for_before_any_member_is_suspected(has_shared_tasks, waited, asks):
+    engine = Engine(nodes=("n1",), has_shared_tasks=has_shared_tasks)
+    agent = SimpleNamespace(log=RecordingLog(), engine=lambda: engine, context=SimpleNamespace(instance="db"))
+    member = members.LocalMember(agent, lambda: None)
+    member.refresh()
+    started = []
+    member._tasks = SimpleNamespace(start=lambda name, task: started.append(name))
+    member.confirm(0, is_needed=False, waited=waited)
+    assert bool(started) == asks
+
+
 def test_clients_that_have_just_left_still_count():
     counts = iter([1300, 0, 0, 0, 7])
     engine = Engine(nodes=("n1",))
