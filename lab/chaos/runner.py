@@ -19,7 +19,7 @@ from quorate.admin.workstation.progress import Progress
 from quorate.lab import history, workloads
 from quorate.lab.audits import runner
 from quorate.lab.audits.restriction import Snapshot, snapshot
-from quorate.lab.chaos import cpu_load, keepalived
+from quorate.lab.chaos import boot_priority, cpu_load, keepalived
 from quorate.lab.chaos.known_failures import KNOWN_FAILURES
 from quorate.lab.chaos.recorder import Recorder
 from quorate.lab.chaos.scenario import FAILOVER_LIMIT, Scenario, adapt_to_topology
@@ -182,7 +182,7 @@ class _Run:
             judged = [recorder for recorder in self.recorders if recorder.workload.name != STOCK_RPC]
             sampler = StatusSampler(self.cluster, self.log, self.progress, judged, self.scenario.deadline)
             sampling = sampler.running() if _judges_status(self.scenario, self.cluster) else nullcontext()
-            with self._monitoring_host_cpu(), sampling:
+            with self._sharing_host_cpu(), sampling:
                 self._inject_and_recover(sampler)
                 with self.progress.step("load after the recovery"):
                     time.sleep(self.scenario.steady_load)
@@ -220,13 +220,16 @@ class _Run:
         return all(op.outcome == OK and op.seconds <= self.scenario.deadline for op in latest)
 
     @contextmanager
-    def _monitoring_host_cpu(self) -> Iterator[None]:
-        """Record if other work saturates a lab's host during the block. A real cluster has CPUs of its own."""
+    def _sharing_host_cpu(self) -> Iterator[None]:
+        """Let booting nodes yield a lab's CPUs, and record if other work saturates them. A real node has its own."""
         if (machines := self.cluster.machines) is None:
             yield
             return
-        with cpu_load.watching(
-            machines.other_cpu_ticks, lambda reason: self.log.mark(history.SATURATED, message=reason)
+        with (
+            boot_priority.lowered(self.cluster.power, machines, self.cluster.nodes),
+            cpu_load.watching(
+                machines.other_cpu_ticks, lambda reason: self.log.mark(history.SATURATED, message=reason)
+            ),
         ):
             yield
 

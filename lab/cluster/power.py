@@ -62,6 +62,9 @@ class Machines(Protocol):
     def other_cpu_ticks(self) -> int:
         """Return a counter of the clock ticks that the host has spent on other work than this lab and its clients."""
 
+    def set_cpu_weight(self, node: str, weight: int) -> None:
+        """Set the share of *node* in saturated CPUs, also for its later boots. The default is 1024."""
+
     def problems(self) -> tuple[str, ...]:
         """Describe the nodes that are missing or have a wrong address, and a fence device that does not work."""
 

@@ -116,6 +116,10 @@ class DockerMachines:
     def other_cpu_ticks(self) -> int:
         return other_work.cpu_ticks([str(container.id) for container in self.containers().values()])
 
+    def set_cpu_weight(self, node: str, weight: int) -> None:
+        with engine.errors(f"cannot set the CPU weight of node {node}"):
+            self.container(node).update(cpu_shares=weight)
+
     def problems(self) -> tuple[str, ...]:
         by_node = self.containers()
         problems = []
