@@ -38,6 +38,8 @@ ROLLED_BACK = (ER.LOCK_DEADLOCK, ER.LOCK_WAIT_TIMEOUT)
 """Errors after which the transaction is rolled back. Galera reports certification conflicts as deadlocks."""
 TEMPORARY_ERROR = 1297
 """NDB can report this for a commit that it has applied."""
+_FRESH = 0.1
+"""Seconds after its last use in which a connection needs no ping. Pings would double a busy client's requests."""
 _RESUME_DELAYS = (0.05, 0.1, 0.2, 0.4)
 SYNC_READS = "SET @reads = 'synced' /*M!, SESSION wsrep_sync_wait = 1 */"
 """Makes each read wait until its node has applied all previously committed transactions.
@@ -127,7 +129,7 @@ class SqlConnection(_Connection):
 
 
 class ConnectionPool:
-    """One persistent connection per endpoint, pinged before each use.
+    """One persistent connection per endpoint, pinged before each use unless it has just been used.
 
     If *port* is not the server's port, it is the port of a relay.
     """
@@ -140,14 +142,18 @@ class ConnectionPool:
         self._init = init or None
         self._connections: dict[Endpoint, SqlConnection] = {}
         self._sockets: dict[Endpoint, socket.socket] = {}
+        self._used_at: dict[Endpoint, float] = {}
 
     def get(self, endpoint: Endpoint, timeout: float) -> SqlConnection:
         """Return the connection to *endpoint*, connecting if necessary. Raises :class:`Refused` if that fails."""
         handshake_timeout = min(HANDSHAKE_TIMEOUT, timeout)
         connection = self._connections.get(endpoint)
+        now = time.monotonic()
+        used_at, self._used_at[endpoint] = self._used_at.get(endpoint, now), now
         if connection is not None:
             try:
-                connection.with_timeout(handshake_timeout).ping(reconnect=False)
+                if now - used_at >= _FRESH:
+                    connection.with_timeout(handshake_timeout).ping(reconnect=False)
                 return connection.with_timeout(timeout)
             except (pymysql.MySQLError, OSError):
                 self.drop(endpoint)
