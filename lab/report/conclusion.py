@@ -11,7 +11,7 @@ from quorate.lab.checkers.failover import GOAL
 from quorate.lab.checkers.recovery import FencingChecker, Recovery
 from quorate.lab.logs.events import FAILED, FENCING
 from quorate.lab.report.formatting import count, duration, listed, seconds
-from quorate.lab.report.model import PLACEMENT, Entry, Report, Weakness
+from quorate.lab.report.model import PLACEMENT, Entry, Report, Weakness, WorkloadStats
 from quorate.lab.workloads.rpc import STOCK_RPC
 
 _SERVICES = {"queue": "rabbitmq", "rpc": "rabbitmq", "sql": "galera"}
@@ -172,17 +172,27 @@ def _cause_in_cluster(entry: Entry, weaknesses: Sequence[Weakness]) -> str:
             )
         return "Pacemaker logged no failed action. A resource may lack a monitor, or a node does not rejoin at boot."
     if interrupted or Recovery().name in invalid:
-        noticed = "did not notice the fault"
-        if entry.detected_s is not None:
-            noticed = f"noticed the fault after {seconds(entry.detected_s)}"
-        cause = (
-            f"The failover is slower than the limit allows. Pacemaker {noticed}. Check the "
-            "intervals and timeouts of the resource's monitor and of the load balancer's health checks."
-        )
+        cause = _why_too_slow(entry, unavailable)
         if failing := [stats.workload for stats in unavailable if stats.failed_before_fault]:
             return f"Requests of {listed(failing)} already failed before the fault. Check the load first. {cause}"
         return cause
     return entry.error or "; ".join(verdict.message for verdict in bad.values()) or "No check failed."
+
+
+def _why_too_slow(entry: Entry, unavailable: Sequence[WorkloadStats]) -> str:
+    limit = entry.limit or math.inf
+    if unavailable and all(stats.failover_time <= limit < stats.return_time for stats in unavailable):
+        return (
+            "The clients failed over in time, but were interrupted while the node or instance returned. Check whether "
+            "the CPUs were saturated then, and whether an instance got clients before it was ready."
+        )
+    noticed = "did not notice the fault"
+    if entry.detected_s is not None:
+        noticed = f"noticed the fault after {seconds(entry.detected_s)}"
+    return (
+        f"The failover is slower than the limit allows. Pacemaker {noticed}. Check the "
+        "intervals and timeouts of the resource's monitor and of the load balancer's health checks."
+    )
 
 
 def _failed_fencing(entry: Entry) -> list[str]:

@@ -77,6 +77,13 @@ def test_likely_causes(entry: Entry) -> None:
     assert likely_cause(replace(down, events=(fencing, *entry.events))).startswith("A fence device does not work")
 
 
+@pytest.mark.parametrize(("failover", "cause"), [(2.0, "The clients failed over in time"), (20.0, "The failover is")])
+def test_a_slow_return_is_not_blamed_on_the_failover(entry: Entry, failover: float, cause: str) -> None:
+    workloads = tuple(replace(stats, failover_s=failover, return_s=170.0) for stats in entry.workloads)
+    slow = replace(failed(entry, Verdict("availability of sql-set", INVALID, "")), workloads=workloads, limit=15.0)
+    assert likely_cause(slow).startswith(cause)
+
+
 def test_failures_before_the_fault_are_named_first(entry: Entry) -> None:
     slow = failed(entry, Verdict("availability of sql-set", INVALID, ""))
     overloaded = replace(slow, workloads=tuple(replace(stats, failed_before_fault=2) for stats in slow.workloads))
