@@ -16,6 +16,7 @@ import pytest
 
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab, open_lab
+from quorate.lab.docker.restore import forget_penalties
 from quorate.lab.faults import helpers
 from quorate.lab.faults.firewall import Drops, dropping
 from quorate.lab.faults.partitions import all_pairs
@@ -65,6 +66,8 @@ def test_clients_end_up_at_the_majority(fault: Callable[[Lab, str], AbstractCont
     assert lab.topology.frontend.addresses, "run: quorate lab up --topology lab/topologies/vip.yaml"
     address = lab.client_address
     (public,) = (network for network in lab.layout.further_networks if network.contains(address))
+    # After earlier faults, a ban would last longer than this test waits.
+    forget_penalties(lab)
     lab.wait_healthy(180)
     mac_file = f"/sys/class/net/{public.interface}/address"
     macs = {node: lab.exec(node, ["cat", mac_file]).out.strip() for node in lab.nodes}
@@ -102,6 +105,8 @@ def test_clients_end_up_at_the_majority(fault: Callable[[Lab, str], AbstractCont
         returned = time.monotonic()
         # Pacemaker acts on the return only when the current fencing attempt has ended.
         expect(f"after the return of {holder}, one node has the address", served_by_the_only_holder, returned, 120)
+    # The cluster looks healthy until the pending fencing succeeds, which it can now that the device works again.
+    lab.exec(majority[0], ["crm_resource", "--wait", "--timeout", "600s"], timeout=620)
     lab.wait_healthy(400)
     expect("the healthy cluster serves the client", lambda: keystone_answers(address), time.monotonic(), 10)
     assert len(holders()) == 1
