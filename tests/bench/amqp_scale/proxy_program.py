@@ -18,7 +18,11 @@ def main() -> None:
         address = route.getsockname()[0]
     with tempfile.NamedTemporaryFile("w") as file:
         print(configuration, file=file, flush=True)
-        haproxy = subprocess.Popen(["/usr/sbin/haproxy", "-f", file.name], env={"ADDRESS": address}, stdout=sys.stderr)
+        argv = ["/usr/sbin/haproxy", "-f", file.name]
+        environment = {"ADDRESS": address}
+        subprocess.run([*argv, "-c"], env=environment, stdout=sys.stderr, check=True)
+        # Without -q, Docker would copy a line for each host whenever a broker changes.
+        haproxy = subprocess.Popen([*argv, "-q"], env=environment, stdout=sys.stderr)
         try:
             print(address, flush=True)
             sys.stdin.read()
