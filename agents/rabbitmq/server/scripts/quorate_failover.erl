@@ -55,8 +55,12 @@ run(Mnesia) ->
 description() -> [].
 applies_to() -> ['queue.declare'].
 init(Channel) -> catch rabbit_channel:get_vhost(Channel).
+% RabbitMQ passes every method to every interceptor, whatever applies_to returns.
+intercept(Method, Content, _) when element(1, Method) =/= 'queue.declare' -> {Method, Content};
 intercept(Method, Content, VHost) ->
-  Outcome = (catch await_failover(rabbit_misc:r(VHost, queue, element(3, Method)))),
+  Name = rabbit_misc:r(VHost, queue, element(3, Method)),
+  catch quorate_repairs:declared(Name),
+  Outcome = (catch await_failover(Name)),
   % A client that has given up would not bind the queue. Its next connection could then consume from it in vain.
   case Outcome =/= timeout andalso has_client(0) of
     true -> {Method, Content};

@@ -2,24 +2,15 @@
 
 from __future__ import annotations
 
-import os
 import shutil
-import subprocess
 from pathlib import Path
 
 import pytest
 
 from quorate.agents.rabbitmq.server import erlang
+from tests.support.erlang import SCRIPTS, evaluate
 
-SCRIPTS = Path(erlang.__file__).with_name("scripts")
 pytestmark = pytest.mark.skipif(not shutil.which("erl"), reason="needs erlang-base")
-
-
-def evaluate(expression: str, directory: Path, flags: str = "") -> str:
-    """Return the printed value of *expression* in a VM that has booted in *directory* with ERL_AFLAGS=*flags*."""
-    argv = ["erl", "-noshell", "-eval", f'io:format("~0p", [{expression}]), halt().']
-    env = {**os.environ, "ERL_AFLAGS": flags}
-    return subprocess.check_output(argv, env=env, cwd=directory, text=True, timeout=60)
 
 
 def test_every_function_is_still_valid_on_one_line(tmp_path: Path) -> None:
@@ -43,7 +34,7 @@ def test_modules_are_loaded_only_where_queues_can_be_mirrored(tmp_path: Path, ha
 def test_a_module_that_fails_to_load_is_reported_and_the_next_one_starts(
     tmp_path: Path, source: str | None, cause: str
 ) -> None:
-    for name in ("quorate_mirrors.erl", "quorate_minority_guard.erl"):
+    for name in ("quorate_repairs.erl", "quorate_mirrors.erl", "quorate_minority_guard.erl"):
         shutil.copy(SCRIPTS / name, tmp_path)
     # The guard starts only if this module is in the code path.
     (tmp_path / "rabbit_mirror_queue_master.beam").touch()
