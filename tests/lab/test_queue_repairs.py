@@ -7,7 +7,7 @@ import json
 import pytest
 
 from quorate.lab.docker.lab import Lab
-from tests.support.lab.queues import channel, fill, message_count, publish
+from tests.support.lab.queues import channel, fill, message_count, mirrors, publish
 from tests.support.lab.release import needs_mirrors
 
 pytestmark = [pytest.mark.stage("mirrors"), pytest.mark.usefixtures("polling"), needs_mirrors]
@@ -15,6 +15,7 @@ pytestmark = [pytest.mark.stage("mirrors"), pytest.mark.usefixtures("polling"), 
 LOST = "n2"
 SURVIVORS = ("n1", "n3")
 LEADERS = {"repair-written": "n1", "repair-declared": LOST, "repair-idle-mirror": "n1", "repair-idle-leader": LOST}
+UNSYNCHRONISED = "repair-unsynchronised"
 # A suspended process resumes when the process that has suspended it ends.
 WITHHOLD_TURNS = """register(withholding, spawn(fun() ->
     erlang:suspend_process(whereis(quorate_repairs)), timer:sleep(120000) end))."""
@@ -23,7 +24,7 @@ UNREPAIRED = f"""io:format("~s", [rabbit_json:encode(lists:sort([Name || Queue <
     {{Gm, _}} <- amqqueue:get_gm_pids(Queue), node(Gm) =:= 'rabbit@{LOST}']))])."""
 
 
-def test_queues_with_clients_do_not_wait_for_their_turn_and_the_others_get_one(maintenance: Lab) -> None:
+def test_only_idle_and_synchronised_queues_wait_for_their_turn(maintenance: Lab) -> None:
     lab = maintenance
 
     def await_unrepaired(*expected: str) -> None:
@@ -36,6 +37,10 @@ def test_queues_with_clients_do_not_wait_for_their_turn_and_the_others_get_one(m
 
     for queue, leader in LEADERS.items():
         fill(lab, leader, queue, 3)
+    fill(lab, "n1", UNSYNCHRONISED, 3)
+    for definition in ({"ha-mode": "exactly", "ha-params": 1}, {"ha-mode": "all", "ha-sync-mode": "manual"}):
+        lab.exec("n1", ["rabbitmqctl", "set_policy", UNSYNCHRONISED, UNSYNCHRONISED, json.dumps(definition)])
+    assert mirrors(lab, "n1", UNSYNCHRONISED) == (2, 0)
     for node in SURVIVORS:
         lab.exec(node, ["rabbitmqctl", "eval", WITHHOLD_TURNS])
     try:
@@ -49,10 +54,11 @@ def test_queues_with_clients_do_not_wait_for_their_turn_and_the_others_get_one(m
     finally:
         for node in SURVIVORS:
             lab.exec(node, ["rabbitmqctl", "eval", "exit(whereis(withholding), kill)."])
+        lab.exec("n1", ["rabbitmqctl", "clear_policy", UNSYNCHRONISED])
     await_unrepaired()
     counts = {queue: message_count(lab, "n1", queue) for queue in LEADERS}
     client = channel(lab, "n1")
-    for queue in LEADERS:
+    for queue in (*LEADERS, UNSYNCHRONISED):
         client.queue_delete(queue)
     client.connection.close()
     assert counts == {**dict.fromkeys(LEADERS, 3), "repair-written": 4}

@@ -25,22 +25,26 @@
      {noreply, State#state{force_gc_timer = undefined}, flush_timeout(State)};
    handle_info(Message, State) -> handle_due({info, Message}, State).",
   "handle_due(Event, State = #state{group_name = Queue, members_state = Members, shutting_down = Stopping}) ->
-     IsIdle = fun() -> Members =/= undefined andalso Stopping =:= false andalso not has_pending_messages(State) end,
+     Classify = fun(Lost) ->
+       Members =/= undefined andalso Stopping =:= false andalso not has_pending_messages(State)
+         andalso quorate_repairs:loss(Queue, Lost)
+     end,
      Handle = fun
        ({call, Request, From}, {noreply, Next, _}) -> original_handle_call(Request, From, Next);
        ({cast, Message}, {noreply, Next, _}) -> original_handle_cast(Message, Next);
        ({info, Message}, {noreply, Next, _}) -> original_handle_info(Message, Next);
        (_, Stop) when element(1, Stop) =:= stop -> Stop
      end,
-     lists:foldl(Handle, {noreply, State, flush_timeout(State)}, quorate_repairs:due(Event, Queue, IsIdle))."
+     lists:foldl(Handle, {noreply, State, flush_timeout(State)}, quorate_repairs:due(Event, Classify))."
 ]).
 -define(JOINS, 8).
 % Milliseconds after which one more mirror may join, although none has finished.
 -define(JOIN_TIMEOUT, 500).
 
 start() ->
-  recompile(gm, fun with_callbacks/1),
-  recompile(rabbit_mirror_queue_misc, fun with_turns/1).
+  recompile(rabbit_mirror_queue_misc, fun with_turns/1),
+  % Without that module, the new callbacks would crash every replica.
+  erlang:function_exported(quorate_repairs, due, 2) andalso recompile(gm, fun with_callbacks/1).
 
 recompile(Module, Change) ->
   File = code:which(Module),

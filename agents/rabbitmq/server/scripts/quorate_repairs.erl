@@ -6,13 +6,16 @@
 %% https://github.com/rabbitmq/rabbitmq-server/blob/v3.10.8/deps/rabbit/src/gm.erl. Meanwhile, each consumer of a queue
 %% without a leader polls it every 30 ms, and all hypervisors consume from the queue "compute".
 %%
-%% Here, a ring is repaired at once if it has messages under way, gets one, or its queue is declared. The others wait
-%% for their turn. First come the queues that have lost their leader, and among them those with the most clients. Those
-%% that have lost only a mirror follow slowly.
+%% Here, an idle ring waits for its turn. First come the queues that have lost their leader, and among them those that
+%% were declared most often. Those that have lost only a mirror follow slowly. A ring stops waiting when its leader gets
+%% a message, or when the queue is declared on a broker whose replica waits.
 %%
-%% Invariant: a waiting process sends nothing to its ring, and drops no event. To the other replicas, it is only slow.
+%% Invariants:
+%%   1. A waiting process sends nothing to its ring, and drops no event. To the other replicas, it is only slow.
+%%   2. A queue waits only if all its mirrors are synchronised, and the lost one needs no replacement. Until the repair,
+%%      the lost mirror counts as synchronised, which would allow the promotion of a mirror that lacks messages.
 -module(quorate_repairs).
--export([start/0, declared/1, due/3]).
+-export([start/0, declared/1, due/2, loss/2]).
 
 % How many repairs may have their turn together. Each begins with RabbitMQ's pause of 100 ms.
 -define(TURNS, #{lost_leader => 64, lost_mirror => 4}).
@@ -27,21 +30,23 @@ declared(Name) ->
     node(Gm) =:= node()].
 
 %% Return the events that the calling process of gm must handle now, in their order. Event is its latest one.
-due({info, declared}, _, _) ->
+%% Classify takes a lost process, and returns a key of TURNS, or false if the repair may not wait.
+due({info, declared}, _) ->
   put(quorate_declarations, declarations() + 1),
   release();
-due(Event, Name, IsIdle) ->
+due(Event, Classify) ->
   case {release(), Event} of
     {[], {info, {'DOWN', _, process, Lost, noconnection}}} ->
-      case IsIdle() andalso whereis(?MODULE) of
-        Turns when is_pid(Turns) ->
-          Turns ! {wait, {loss(Name, Lost), -declarations(), self()}},
+      case {whereis(?MODULE), catch Classify(Lost)} of
+        {Turns, Loss} when is_pid(Turns), is_map_key(Loss, ?TURNS) ->
+          Turns ! {wait, {Loss, -declarations(), self()}},
           hold([Event]);
         _ -> [Event]
       end;
     {[], _} -> [Event];
-    % The loss itself causes these two, and no client waits for them.
+    % The loss itself causes these three, and no client waits for them.
     {Held, {cast, {broadcast, {sender_death, _}, _}}} -> hold(Held ++ [Event]);
+    {Held, {cast, {broadcast, {ensure_monitoring, _}, _}}} -> hold(Held ++ [Event]);
     {Held, {cast, {broadcast, hibernate_heartbeat, _}}} -> hold(Held ++ [Event]);
     % Another survivor has changed the ring. If it has recorded this loss, gm then saves a transaction for the DOWN.
     {Held, {cast, {'$gm', _, check_neighbours}}} -> [Event | Held];
@@ -54,10 +59,14 @@ release() -> case erase(quorate_held_events) of undefined -> []; Events -> Event
 
 declarations() -> case get(quorate_declarations) of undefined -> 0; Count -> Count end.
 
+%% Classify the loss of a replica of the idle queue Name, as due/2 needs it.
 loss(Name, Lost) ->
-  case catch node(amqqueue:get_pid(hd(ets:lookup(rabbit_queue, Name)))) =:= node(Lost) of
-    true -> lost_leader;
-    _ -> lost_mirror
+  [Queue] = ets:lookup(rabbit_queue, Name),
+  Unsynchronised = amqqueue:get_slave_pids(Queue) -- amqqueue:get_sync_slave_pids(Queue),
+  MayWait = Unsynchronised =:= [] andalso rabbit_policy:get(<<"ha-mode">>, Queue) =:= <<"all">>,
+  case node(amqqueue:get_pid(Queue)) =:= node(Lost) of
+    true -> MayWait andalso lost_leader;
+    false -> MayWait andalso lost_mirror
   end.
 
 % Waiting is sorted, and the atom lost_leader comes before lost_mirror.

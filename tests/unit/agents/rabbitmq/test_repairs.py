@@ -18,20 +18,21 @@ EVENTS = {
     "publish": "{cast, {broadcast, {publish, message}, 1}}",
     "sender_death": "{cast, {broadcast, {sender_death, self()}, 0}}",
     "heartbeat": "{cast, {broadcast, hibernate_heartbeat, 0}}",
+    "monitor": "{cast, {broadcast, {ensure_monitoring, []}, 0}}",
     "notice": "{cast, {'$gm', 7, check_neighbours}}",
     "declared": "{info, declared}",
     "turn": "{call, info, caller}",
 }
 
 
-def handled(directory: Path, events: list[str], *, is_idle: bool = True, has_turns: bool = True) -> str:
+def handled(directory: Path, events: list[str], *, loss: str = "lost_mirror", has_turns: bool = True) -> str:
     """Return the events that are due after each of the *events*, as an Erlang list of lists."""
     names = ", ".join(f"{event} => {name}" for name, event in EVENTS.items())
     code = f"""begin
         {{ok, Module, Code}} = compile:file("{SCRIPTS / "quorate_repairs"}", [binary]),
         code:load_binary(Module, "", Code),
         {"Module:start()," * has_turns}
-        [[maps:get(Due, #{{{names}}}) || Due <- Module:due(Event, queue, fun() -> {str(is_idle).lower()} end)]
+        [[maps:get(Due, #{{{names}}}) || Due <- Module:due(Event, fun(_) -> {loss} end)]
             || Event <- [{", ".join(EVENTS[name] for name in events)}]] end"""
     return evaluate(code, directory)
 
@@ -42,7 +43,7 @@ def handled(directory: Path, events: list[str], *, is_idle: bool = True, has_tur
         (["loss", "turn", "publish"], "[[],[loss,turn],[publish]]"),
         (["loss", "sender_death", "heartbeat", "publish"], "[[],[],[],[loss,sender_death,heartbeat,publish]]"),
         (["declared", "loss", "declared", "turn"], "[[],[],[loss],[turn]]"),
-        (["loss", "heartbeat", "notice"], "[[],[],[notice,loss,heartbeat]]"),
+        (["loss", "monitor", "notice"], "[[],[],[notice,loss,monitor]]"),
         (["loss", "second_loss"], "[[],[loss,second_loss]]"),
         (["stop", "heartbeat", "sender_death"], "[[stop],[heartbeat],[sender_death]]"),
     ],
@@ -51,8 +52,9 @@ def test_an_idle_replica_holds_a_loss_until_it_is_needed(tmp_path: Path, events:
     assert handled(tmp_path, events) == expected
 
 
-def test_a_replica_with_messages_under_way_does_not_wait(tmp_path: Path) -> None:
-    assert handled(tmp_path, ["loss"], is_idle=False) == "[[loss]]"
+@pytest.mark.parametrize("loss", ["false", "error(no_such_queue)"])
+def test_a_replica_waits_only_if_that_is_known_to_be_safe(tmp_path: Path, loss: str) -> None:
+    assert handled(tmp_path, ["loss"], loss=loss) == "[[loss]]"
 
 
 def test_no_replica_waits_if_nothing_gives_turns(tmp_path: Path) -> None:
