@@ -66,6 +66,7 @@ nav:
       - results/failover.md
       - results/comparison.md
       - results/scale.md
+      - results/cost.md
       - results/commands.md
       - results/gate.md
   - Explanation:
