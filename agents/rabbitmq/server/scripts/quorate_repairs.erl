@@ -39,6 +39,8 @@ due(Event, Classify) ->
     {[], {info, {'DOWN', _, process, Lost, noconnection}}} ->
       case {whereis(?MODULE), catch Classify(Lost)} of
         {Turns, Loss} when is_pid(Turns), is_map_key(Loss, ?TURNS) ->
+          % If that process ends, its DOWN ends the wait. gm ignores a DOWN that is not from a neighbour.
+          monitor(process, Turns),
           Turns ! {wait, {Loss, -declarations(), self()}},
           hold([Event]);
         _ -> [Event]

@@ -59,3 +59,16 @@ def test_a_replica_waits_only_if_that_is_known_to_be_safe(tmp_path: Path, loss: 
 
 def test_no_replica_waits_if_nothing_gives_turns(tmp_path: Path) -> None:
     assert handled(tmp_path, ["loss"], has_turns=False) == "[[loss]]"
+
+
+def test_a_wait_ends_if_the_process_that_gives_turns_is_killed(tmp_path: Path) -> None:
+    code = f"""begin
+        {{ok, Module, Code}} = compile:file("{SCRIPTS / "quorate_repairs"}", [binary]),
+        code:load_binary(Module, "", Code),
+        Module:start(),
+        Classify = fun(_) -> lost_leader end,
+        [] = Module:due({EVENTS["loss"]}, Classify),
+        exit(whereis(Module), kill),
+        Next = receive {{'DOWN', _, _, _, _}} = Down -> Down after 5000 -> nothing end,
+        [Reason || {{info, {{'DOWN', _, _, _, Reason}}}} <- Module:due({{info, Next}}, Classify)] end"""
+    assert evaluate(code, tmp_path) == "[noconnection,killed]"
