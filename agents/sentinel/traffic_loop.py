@@ -23,7 +23,7 @@ from quorate.agents.sentinel.act.lost_nodes import LostNodeHandler
 from quorate.agents.sentinel.address_keeper import AddressKeeper
 from quorate.agents.sentinel.background import LogOnce, Tasks
 from quorate.agents.sentinel.decide import majority, readiness, rule
-from quorate.agents.sentinel.decide.reports import NEVER, WHOLE_NODE, EscalationStep, NodeReport, Situation
+from quorate.agents.sentinel.decide.reports import NEVER, RING, WHOLE_NODE, EscalationStep, NodeReport, Situation
 from quorate.agents.sentinel.enforcer import Enforcer
 from quorate.agents.sentinel.instances import Instances, TrafficView
 from quorate.agents.sentinel.observe.exchange import Exchange, read_key
@@ -33,6 +33,7 @@ from quorate.agents.sentinel.observe.probes import INTERVAL
 from quorate.agents.sentinel.observe.sampler import Sampler
 from quorate.agents.sentinel.options import Options
 from quorate.agents.sentinel.pacemaker import Cluster
+from quorate.agents.sentinel.ring_keeper import RingKeeper
 from quorate.lib.ocf import Log
 from quorate.lib.system.addresses import lookup
 
@@ -71,6 +72,7 @@ class TrafficLoop:
         self._log_once = LogOnce(log.error)
         self._tasks = Tasks(log, self.wake)
         self._blocker = Blocker(host, cluster, log, self._tasks)
+        self._ring = RingKeeper(cluster, self._tasks)
         self._sampler = Sampler(cluster, log, options.time_scale)
         self._planner = Planner(host, options.time_scale)
         self._decisions = Decisions(host, cluster, log, self._tasks, options.run_dir)
@@ -166,6 +168,8 @@ class TrafficLoop:
         floating = instances.configuration.settings.addresses
         self._addresses.observe(floating, instances.proxy_socket())
         further = instances.own_delays(now) | self._links.delays(floating, situation.reports.keys() - {situation.node})
+        node_ids = instances.configuration.settings.node_ids
+        further |= self._ring.delays({node: node_ids[node] for node in exchange.addresses.keys() & node_ids.keys()})
         present = {node: address for node, address in exchange.addresses.items() if node not in self._absent}
         lateness = self._sampler.sample(now, instances.engines(), present, further, rule.tolerances(situation))
         self._own = replace(self._own, lateness=lateness)
@@ -210,6 +214,8 @@ class TrafficLoop:
         self._log_changes(instances.view, view)
         instances.follow(view)
         self._enforcer.act(view, self.lost_nodes.blocks())
+        ban = view.judgement.bans_in_force().get(RING)
+        self._ring.exclude(ban.finding.node if ban and ban.finding.node != situation.node else "")
         self._addresses.act(situation, view.judgement, settings.addresses, view.findings)
         for member in instances.members.values() if not self._own.restriction else ():
             waited = rule.waiting_time(situation, situation.node, member.agent.name)
@@ -264,6 +270,7 @@ class TrafficLoop:
             absent=self._absent,
             lost=self._lost,
             eviction_obstacle=self._decisions.eviction_obstacle() if can_fence else "fencing is disabled",
+            is_ring_broken=self._ring.is_broken(),
         )
 
     def _connected(self) -> frozenset[int]:

@@ -10,6 +10,7 @@ from quorate.agents.common.engine import Confirmation, Request
 from quorate.agents.sentinel.decide import majority
 from quorate.agents.sentinel.decide.reports import (
     READY,
+    RING,
     WHOLE_NODE,
     EscalationStep,
     InstanceReport,
@@ -70,6 +71,7 @@ class Site:
         self.restrictions: dict[str, str] = {}
         self.pardons: dict[str, frozenset[str]] = {}
         self.eviction_obstacle = ""
+        self.is_ring_broken = False
         self.started = {(node, service): -1000.0 for node in self.nodes for service in CLUSTERS}
         self.sentinels = {node: Sentinel(majority.Judgement(started_at=-1000.0), Window(scale)) for node in self.nodes}
         self.events: list[tuple[float, EscalationStep, str, str]] = []
@@ -107,6 +109,7 @@ class Site:
             targets += [Target(peer, service) for service in (*CLUSTERS, "memcached", "keystone")]
             targets += [Target(peer, "galera", Request.CAUSAL_READ), Target(peer, "rabbitmq", Request.LED_QUEUE)]
             targets += [Target(peer, service, Request.REPLICATION) for service in CLUSTERS]
+        targets += [Target(peer, RING, Request.REPLICATION) for peer in self.nodes if peer != observer]
         return {
             target: max([QUICK, *(fault(observer, target) or 0.0 for fault in self.faults)])
             for target in targets
@@ -162,6 +165,7 @@ class Site:
             absent=frozenset(self.absent),
             lost=frozenset(self.lost),
             eviction_obstacle=self.eviction_obstacle,
+            is_ring_broken=self.is_ring_broken,
         )
         sentinel.tolerances = tolerances(situation)
         judgement = sentinel.judgement = majority.judge(situation, sentinel.judgement)
@@ -173,9 +177,11 @@ class Site:
 
     def _kill_or_start_members(self, node: str, judgement: majority.Judgement) -> None:
         for service, ban in judgement.bans.items():
-            if ban.finding.node == node and ban.ended_at is None:
+            if ban.finding.node != node or service not in CLUSTERS:
+                continue
+            if ban.ended_at is None:
                 self.started.pop((node, service), None)
-            elif ban.finding.node == node:
+            else:
                 self.started.setdefault((node, service), self.now)
 
     def _record(self, evicted: Collection[str]) -> None:
@@ -210,6 +216,11 @@ def unanswered(site: Site, node: str, *services: str, request: Request = Request
     return lambda _, target: (
         age() if (target.node, target.request) == (node, request) and target.service in services else None
     )
+
+
+def loses_corosync_packets(node: str) -> Fault:
+    """Few of Corosync's pings between *node* and its peers are answered."""
+    return lambda observer, target: math.inf if target.service == RING and node in (observer, target.node) else None
 
 
 def hang(site: Site, node: str) -> None:

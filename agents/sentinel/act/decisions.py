@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorate.agents.sentinel.background import Tasks
 from quorate.agents.sentinel.decide.majority import Judgement
-from quorate.agents.sentinel.decide.reports import NEVER, EscalationStep, MajorityFinding, Situation
+from quorate.agents.sentinel.decide.reports import NEVER, RING, EscalationStep, MajorityFinding, Situation
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.lib.ocf import Log
 from quorate.lib.ocf.declare import StateFile
@@ -33,6 +33,7 @@ LAST_EVICTION = StateFile(
 MAX_DECISIONS = 20
 EVICTION_INTERVAL = 3600.0
 COMMAND_TIMEOUT = 3.0
+_UNDO_EXCLUSION = "Pacemaker fences the node. It may rejoin Corosync when its link no longer loses packets"
 
 
 class Decisions:
@@ -80,7 +81,7 @@ class Decisions:
                 "It is readmitted when its ban has ended. To end that earlier, remove the cause and run on "
                 f"{node}: quorate-recover {service} --cleanup"
             )
-            self._record(judgement.bans[service].finding, undo)
+            self._record(judgement.bans[service].finding, _UNDO_EXCLUSION if service == RING else undo)
         self._banned = banned
         if any(entry["is_open"] and _is_back(situation, judgement, entry) for entry in self.entries):
             self.entries = [

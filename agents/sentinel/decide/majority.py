@@ -27,6 +27,9 @@ A sentinel votes to cut off a member if all of these conditions hold:
 :mod:`quorate.agents.galera.engine` lists the steps that then follow for Galera. A first ban lasts 60 s. A ban that
 begins within an hour after the end of the cluster's last ban lasts twice as long as that one, up to an hour.
 
+A node whose Corosync link is such an outlier is cut off from Corosync itself, as soon as the ring is broken. Pacemaker
+then fences the node, so this *exclusion* needs the same confirmations as an eviction. See :mod:`..ring_keeper`.
+
 Invariants:
     1. Each service is withdrawn on at most one node, and each cluster has at most one member banned.
     2. A member is cut off only while the remaining members are a majority that has all acknowledged data.
@@ -39,6 +42,8 @@ Invariants:
     6. A node is evicted only after it has failed its peers' plain requests for 60 s (EVICT_AFTER), and only if every
        cluster can do without the node.
     7. Nothing but a withdrawal happens while a sentinel has a restriction.
+    8. An exclusion is held by all other nodes or by none, because Corosync can drop a healthy node that alone does not
+       hear another node. It lasts until the link has recovered, but for at most an hour beyond its ban.
 """
 
 from __future__ import annotations
@@ -51,12 +56,15 @@ from quorate.agents.sentinel.decide import rule
 from quorate.agents.sentinel.decide.reports import (
     NEVER,
     READY,
+    RING,
     WHOLE_NODE,
     EscalationStep,
+    Lateness,
     MajorityFinding,
     NodeReport,
     Penalty,
     Situation,
+    Target,
     is_majority,
 )
 from quorate.agents.sentinel.decide.rule import CUT_OFF_AFTER, WINDOW, WITHDRAW_AFTER, Suspicion
@@ -116,7 +124,8 @@ class Judgement:
 
 def judge(situation: Situation, previous: Judgement) -> Judgement:
     """Decide what to withdraw, cut off or evict. *previous* is the last result, or a new one after a start."""
-    suspicions = tuple(each for each in rule.suspicions(situation) if each.node not in situation.absent)
+    found = rule.suspicions(situation)
+    suspicions = tuple(each for each in found if each.node not in situation.absent and each.service != RING)
     judgement = replace(previous, suspicions=suspicions, useless=_useless(situation, previous, suspicions))
     judgement = replace(judgement, withdrawals=_withdrawals(situation, judgement))
     judgement = replace(judgement, bans=_bans(situation, judgement))
@@ -136,6 +145,13 @@ def judge(situation: Situation, previous: Judgement) -> Judgement:
     if eviction := _eviction(situation, judgement):
         due.append(eviction)
         to_confirm.update(() if situation.eviction_obstacle else situation.clusters)
+    # A node that has left Corosync counts here too, because its attempts to rejoin break the ring.
+    lossy = next((each for each in found if each.service == RING), None)
+    if lossy and RING not in judgement.bans_in_force():
+        to_confirm.update(situation.clusters)
+        if lossy.seconds >= CUT_OFF_AFTER and situation.is_ring_broken:
+            obstacle = next(_fencing_obstacles(situation, judgement, lossy.node), "")
+            due.append(_finding(situation, lossy, EscalationStep.CUT_OFF, obstacle))
     voted = {finding.service: (finding.node, situation.now) for finding in due if not finding.obstacle}
     return replace(judgement, due=tuple(due), to_confirm=frozenset(to_confirm), voted={**previous.voted, **voted})
 
@@ -336,6 +352,14 @@ def _obstacles(situation: Situation, judgement: Judgement, service: str, node: s
             yield f"{service} on {other} is not known to have all data"
 
 
+def _fencing_obstacles(situation: Situation, judgement: Judgement, node: str) -> Iterator[str]:
+    """Yield each reason for which the loss of the whole *node* would break an invariant."""
+    yield from _obstacles(situation, judgement, WHOLE_NODE, node)
+    for service, members in situation.clusters.items():
+        if node in members or not members:
+            yield from _obstacles(situation, judgement, service, node)
+
+
 def _restrictions(situation: Situation, suspect: str) -> Iterator[str]:
     """Yield each node's reason for allowing no cut-off or eviction, such as maintenance mode.
 
@@ -347,7 +371,7 @@ def _restrictions(situation: Situation, suspect: str) -> Iterator[str]:
 def _bans(situation: Situation, judgement: Judgement) -> dict[str, Penalty]:
     bans = dict(judgement.bans)
     held = _held_by_peers(situation, EscalationStep.CUT_OFF)
-    for service in situation.clusters.keys() | bans.keys() | held.keys():
+    for service in situation.clusters.keys() | bans.keys() | held.keys() | {RING}:
         ban = bans.get(service)
         if ban and ban.ended_at is None:
             bans[service] = _continued(situation, judgement, ban, held.get(service, {}))
@@ -388,6 +412,8 @@ def _continued(situation: Situation, judgement: Judgement, ban: Penalty, held: M
         if holders:
             return replace(ban, until=max(held[holder].until for holder in holders), confirmed_at=now)
         return replace(ban, ended_at=now) if len(situation.reports) > 1 else ban
+    if service == RING:
+        return _continued_exclusion(situation, ban, holders | {situation.node})
     running = [holder for holder in (*holders, situation.node) if situation.member(holder, service)]
     if is_majority(running, situation.clusters.get(service, ())):
         ban = replace(ban, confirmed_at=now)
@@ -400,8 +426,22 @@ def _continued(situation: Situation, judgement: Judgement, ban: Penalty, held: M
     return replace(ban, ended_at=now) if has_lapsed or (now >= ban.until and not is_sick) else ban
 
 
+def _continued_exclusion(situation: Situation, ban: Penalty, holders: set[str]) -> Penalty:
+    now, node = situation.now, ban.finding.node
+    if holders >= set(situation.nodes) - situation.absent - {node} and is_majority(holders, situation.nodes):
+        ban = replace(ban, confirmed_at=now)
+    # Corosync's consensus timeout is the time for which the peers may disagree, and it is shorter than WINDOW.
+    has_lapsed = now - ban.confirmed_at >= CUT_OFF_AFTER or node not in situation.nodes
+    link = Target(node, RING, Request.REPLICATION)
+    is_lossy = any(situation.reports[holder].lateness.get(link, Lateness()).seconds for holder in holders)
+    is_over = now >= ban.until + (LONGEST_PENALTY if is_lossy else 0.0)
+    return replace(ban, ended_at=now) if is_over or has_lapsed or any(_restrictions(situation, node)) else ban
+
+
 def _has_returned(situation: Situation, ban: Penalty) -> bool:
     node, service = ban.finding.node, ban.finding.service
+    if service == RING and node in situation.reports:
+        return True
     member = situation.member(node, service)
     if member is None:
         return node not in situation.nodes
@@ -427,9 +467,7 @@ def _eviction(situation: Situation, judgement: Judgement) -> MajorityFinding | N
     node, since, seen_at = judgement.useless
     if seen_at < situation.now or seen_at - since < EVICT_AFTER:
         return None
-    obstacles = [situation.eviction_obstacle, *_obstacles(situation, judgement, WHOLE_NODE, node)]
-    for service, members in situation.clusters.items():
-        obstacles += _obstacles(situation, judgement, service, node) if node in members or not members else ()
+    obstacle = situation.eviction_obstacle or next(_fencing_obstacles(situation, judgement, node), "")
     suspicion = next(each for each in judgement.suspicions if each.node == node and each.service == WHOLE_NODE)
     suspicion = replace(suspicion, evidence=f"It has been useless for {seen_at - since:.0f} s. {suspicion.evidence}")
-    return _finding(situation, suspicion, EscalationStep.EVICT, next(filter(None, obstacles), ""))
+    return _finding(situation, suspicion, EscalationStep.EVICT, obstacle)

@@ -16,6 +16,8 @@ UNKNOWN = "unknown"
 NEVER = float("-inf")
 WHOLE_NODE = ""
 """The service name that means all services of a node."""
+RING = "Corosync link"
+"""The name under which Corosync's own packets are measured, and under which a node is excluded from Corosync."""
 PROXY = "haproxy"
 """The service through which a node's other services reach the database, the brokers and Keystone."""
 
@@ -203,6 +205,7 @@ class Situation:
         absent: The nodes that have left Corosync.
         lost: The absent nodes that did not leave cleanly.
         eviction_obstacle: Why this sentinel agrees to no eviction, or "".
+        is_ring_broken: This node's Corosync is trying in vain to form a membership.
     """
 
     now: float
@@ -213,6 +216,7 @@ class Situation:
     absent: frozenset[str] = frozenset()
     lost: frozenset[str] = frozenset()
     eviction_obstacle: str = ""
+    is_ring_broken: bool = False
 
     def member(self, node: str, service: str) -> Member | None:
         """Return the member of *service* in the current report of *node*, if there is one."""

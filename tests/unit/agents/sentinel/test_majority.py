@@ -12,9 +12,18 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, rule, run_stat
 from quorate.agents.common.engine import Confirmation, Request
 from quorate.agents.sentinel.decide import majority
 from quorate.agents.sentinel.decide.majority import EVICT_AFTER
-from quorate.agents.sentinel.decide.reports import WHOLE_NODE, EscalationStep
+from quorate.agents.sentinel.decide.reports import RING, WHOLE_NODE, EscalationStep
 from quorate.agents.sentinel.decide.rule import WINDOW
-from tests.support.simulated_sentinels import CLUSTERS, TICK, Site, hang, heal, holds_up, unanswered
+from tests.support.simulated_sentinels import (
+    CLUSTERS,
+    TICK,
+    Site,
+    hang,
+    heal,
+    holds_up,
+    loses_corosync_packets,
+    unanswered,
+)
 
 BEHIND = Confirmation(is_current=False)
 
@@ -212,6 +221,12 @@ class Troubles(RuleBasedStateMachine):
         self.ever_sick.add(self.node(number))
         hang(self.site, self.node(number))
 
+    @rule(number=nodes, is_broken=st.booleans())
+    def corosync_link_is_lossy(self, number: int, is_broken: bool) -> None:
+        self.ever_sick.add(self.node(number))
+        self.site.faults.append(loses_corosync_packets(self.node(number)))
+        self.site.is_ring_broken = is_broken
+
     @rule(sender=nodes, receiver=nodes)
     def datagrams_are_lost(self, sender: int, receiver: int) -> None:
         self.site.deaf.add((self.node(sender), self.node(receiver)))
@@ -233,7 +248,7 @@ class Troubles(RuleBasedStateMachine):
 
     @invariant()
     def at_most_one_member_is_banned(self) -> None:
-        assert all(len(self.site.banned(service)) <= 1 for service in CLUSTERS)
+        assert all(len(self.site.banned(service)) <= 1 for service in (*CLUSTERS, RING))
 
     @invariant()
     def only_a_sick_node_is_named(self) -> None:
