@@ -1,4 +1,4 @@
-"""The part of the traffic loop that keeps a node with a lossy link from breaking Corosync's ring.
+"""The part of the traffic loop that measures Corosync's links, and keeps a lossy node from breaking the ring.
 
 Corosync drops a silent node safely. But a node that gets only a few of its packets through can declare one healthy peer
 failed, and the other healthy peer believes it. The healthy nodes then lose their quorum, and stop all services. That
@@ -8,7 +8,7 @@ takes the consensus timeout of almost 7 s after the ring has broken. :mod:`.deci
 The evidence is knet's own traffic: the share of its pings that get a pong. The pings of both sides continue during an
 exclusion, so the number of dropped packets shows when the link has recovered.
 
-Only a cluster with one link is measured. With a second link, knet moves away from the lossy link by itself.
+Only a cluster with one link excludes a node. With a second link, knet moves away from the lossy link by itself.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from __future__ import annotations
 import math
 import re
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -24,9 +24,9 @@ from time import monotonic
 from typing import NamedTuple
 
 from quorate.agents.common.engine import Request
-from quorate.agents.sentinel.act.bans import COMMAND_TIMEOUT, LEASE
+from quorate.agents.sentinel.act.bans import COMMAND_TIMEOUT
 from quorate.agents.sentinel.background import Tasks
-from quorate.agents.sentinel.decide.reports import RING, Target
+from quorate.agents.sentinel.decide.reports import NEVER, RING, Target
 from quorate.agents.sentinel.decide.rule import WINDOW
 from quorate.agents.sentinel.observe.cmap import Cmap, MapName
 from quorate.agents.sentinel.pacemaker import Cluster
@@ -34,7 +34,10 @@ from quorate.lib.system.addresses import is_ipv6, lookup
 
 TABLE = "inet quorate_ring"
 DEFAULT_PORT = 5405
+LEASE = 5
+"""Seconds until the kernel ends an exclusion. The peers of a killed sentinel end theirs after about the same time."""
 READING_INTERVAL = 0.9
+ENDPOINTS_INTERVAL = 10.0
 MIN_PINGS = 8
 """Two intervals must have this many pings. The rendered ``knet_ping_interval`` gives ten."""
 LOSSY = 0.4
@@ -42,10 +45,14 @@ RECOVERED = 0.8
 """A link is lossy if at most LOSSY of the pings are answered, and an excluded link until RECOVERED of them are."""
 STALLED = 2.0
 """The ring is broken if Corosync has begun to form a new membership, and has had no token for this many seconds."""
+_REMOVAL = f"add table {TABLE}\ndelete table {TABLE}\n"
 
 
 class Pings(NamedTuple):
-    """The counters of one link: the pings *sent*, the *pongs* for them, and all pings and pongs *received*."""
+    """The counters for one peer: the pings *sent*, the *pongs* for them, and all pings and pongs *received*.
+
+    With two links, only the pongs are counted.
+    """
 
     sent: int
     pongs: int
@@ -60,6 +67,35 @@ class Reading:
     gathers: int
     token_age: float
     links: Mapping[str, Pings]
+
+
+def recent_periods(readings: Sequence[Reading], node: str, now: float) -> list[tuple[Pings, Pings]]:
+    """Return the counters of *node* at the start and the end of each period by which its link is to be judged.
+
+    That is normally the last period of two intervals. But Corosync answers no request while its services synchronise,
+    and the ring can break at that time. For WINDOW, the link then keeps a fault that it had in each of the last three
+    periods. A single lossy period says nothing, because a node's Corosync may just have started.
+    """
+    age = now - readings[-1].at if readings else math.inf
+    counters = [reading.links[node] for reading in readings if node in reading.links]
+    needed = 3 if age < 2 * READING_INTERVAL else 5
+    if age >= WINDOW or len(counters) < needed:
+        return []
+    return list(zip(counters[-needed:-2], counters[2 - needed :], strict=True))
+
+
+def is_broken(readings: Sequence[Reading], now: float) -> bool:
+    """Return whether Corosync is trying in vain to form a membership, or to synchronise its services."""
+    if not readings:
+        return False
+    first, last = readings[0], readings[-1]
+    has_no_token = last.gathers > first.gathers and last.token_age >= STALLED
+    return has_no_token or now - last.at >= READING_INTERVAL + STALLED
+
+
+def is_silent(earlier: Pings, later: Pings) -> bool:
+    """Return whether a peer that has once answered has answered no ping between two readings."""
+    return 0 < earlier.pongs == later.pongs
 
 
 def is_lossy(earlier: Pings, later: Pings, *, is_excluded: bool) -> bool:
@@ -86,11 +122,7 @@ def ruleset(address: str, port: int) -> str:
 
 
 class RingKeeper:
-    """Measures Corosync's links, and carries out an exclusion. Not thread-safe. All I/O is in the background.
-
-    Corosync answers no request while its services synchronise after a change of the membership. If the ring breaks at
-    that time, the last readings stay in force for WINDOW.
-    """
+    """Measures Corosync's links, and carries out an exclusion. Not thread-safe. Only :meth:`close` blocks."""
 
     def __init__(self, cluster: Cluster, tasks: Tasks) -> None:
         self._cluster = cluster
@@ -100,72 +132,80 @@ class RingKeeper:
         self._readings: deque[Reading] = deque(maxlen=round(WINDOW) + 1)
         self._endpoints: Mapping[str, tuple[str, int]] = {}
         self._excluded = ""
+        self._renewed_at = NEVER
 
-    def delays(self, node_ids: Mapping[str, str]) -> dict[Target, float]:
-        """Return infinity for each peer with a lossy link, and 0 for the others. *node_ids* are the peers' ids."""
+    def delays(self, node_ids: Mapping[str, str], members: Collection[int]) -> dict[Target, float]:
+        """Return whether each peer's link is lossy (REPLICATION) or silent (HEARTBEAT), as a delay of 0 or infinity.
+
+        *node_ids* are the peers' ids, and *members* are the ids in Corosync's last membership.
+        """
         self._tasks.start("read Corosync's counters", partial(self._read, node_ids), interval=READING_INTERVAL)
-        lossy = {self._excluded: True} if self._excluded else {}
-        if readings := self._recent_readings():
-            earlier, later = readings[-3].links, readings[-1].links
-            for node in earlier.keys() & later.keys():
-                lossy[node] = is_lossy(earlier[node], later[node], is_excluded=node == self._excluded)
-        return {Target(node, RING, Request.REPLICATION): math.inf if lossy[node] else 0.0 for node in lossy}
+        self._tasks.start("read Corosync's nodes", partial(self._read_endpoints, node_ids), interval=ENDPOINTS_INTERVAL)
+        readings = list(self._readings)
+        delays = {}
+        for node, node_id in node_ids.items():
+            periods = recent_periods(readings, node, monotonic())
+            is_excluded = node == self._excluded
+            lossy = all(is_lossy(*period, is_excluded=is_excluded) for period in periods) if periods else is_excluded
+            silent = bool(periods) and node_id in map(str, members) and all(is_silent(*period) for period in periods)
+            delays[Target(node, RING, Request.REPLICATION)] = math.inf if lossy else 0.0
+            delays[Target(node, RING, Request.HEARTBEAT)] = math.inf if silent else 0.0
+        return delays
 
     def is_broken(self) -> bool:
-        """Return whether Corosync is trying in vain to form a membership."""
-        if not (readings := self._recent_readings()):
-            return False
-        first, last = readings[0], readings[-1]
-        has_no_token = last.gathers > first.gathers and last.token_age >= STALLED
-        return has_no_token or monotonic() - last.at >= READING_INTERVAL + STALLED
+        """See :func:`is_broken`."""
+        return is_broken(list(self._readings), monotonic())
 
     def exclude(self, node: str) -> None:
         """Drop the Corosync packets of *node*, or of no node if it is "". Call this at least once a second."""
         if node or self._excluded:
-            interval = LEASE / 5 if node == self._excluded else 0.1
-            self._tasks.start(
-                f"exclude {node or 'no node'} from Corosync", partial(self._load, node), interval=interval
-            )
+            self._tasks.start("exclude a node from Corosync", partial(self._load, node), interval=0.5)
 
-    def _recent_readings(self) -> list[Reading]:
-        readings = list(self._readings)
-        return readings if len(readings) >= 3 and monotonic() - readings[-1].at < WINDOW else []
+    def is_excluding(self) -> bool:
+        """Return whether the kernel now drops a node's packets."""
+        return bool(self._excluded) and monotonic() - self._renewed_at < LEASE
+
+    def close(self) -> None:
+        """End this node's part in an exclusion. Raises OSError."""
+        if self._excluded:
+            self._load("")
 
     def _read(self, node_ids: Mapping[str, str]) -> None:
         number = self._statistics.number
         # The thread that follows the membership already logs an absent Corosync.
         with suppress(OSError):
-            links = {}
-            for node, node_id in node_ids.items():
-                if number(f"stats.knet.node{node_id}.link1.enabled"):
-                    return
-                link = f"stats.knet.node{node_id}.link0"
-                pongs = number(f"{link}.rx_pong_packets")
-                received = self._dropped() if node == self._excluded else pongs + number(f"{link}.rx_ping_packets")
-                links[node] = Pings(number(f"{link}.tx_ping_packets"), pongs, received)
+            links = {node: self._read_link(node, node_id) for node, node_id in node_ids.items()}
             gathers = number("stats.srp.gather_entered")
-            token_age = number("stats.srp.time_since_token_last_received") / 1000
+            # Before version 3.1.9, Corosync subtracts a time of 32 bits from one of 64 bits.
+            token_age = number("stats.srp.time_since_token_last_received") % 2**32 / 1000
             self._readings.append(Reading(at=monotonic(), gathers=gathers, token_age=token_age, links=links))
-            if self._endpoints.keys() != node_ids.keys():
-                self._endpoints = self._read_endpoints(node_ids)
 
-    def _read_endpoints(self, node_ids: Mapping[str, str]) -> dict[str, tuple[str, int]]:
-        """Return the IP address and the UDP port of each peer's Corosync."""
+    def _read_link(self, node: str, node_id: str) -> Pings:
+        number = self._statistics.number
+        first, second = (f"stats.knet.node{node_id}.link{link}" for link in (0, 1))
+        pongs = number(f"{first}.rx_pong_packets")
+        if number(f"{second}.enabled"):
+            return Pings(sent=0, pongs=pongs + number(f"{second}.rx_pong_packets"), received=0)
+        received = pongs + number(f"{first}.rx_ping_packets") + (self._dropped() if node == self._excluded else 0)
+        return Pings(sent=number(f"{first}.tx_ping_packets"), pongs=pongs, received=received)
+
+    def _read_endpoints(self, node_ids: Mapping[str, str]) -> None:
+        """Find the IP address and the UDP port of each peer's Corosync, which may not answer when they are needed."""
         configuration = self._configuration
-        port = configuration.number("totem.interface.0.mcastport") or DEFAULT_PORT
-        addresses: dict[str, str] = {}
-        while address := configuration.text(f"nodelist.node.{len(addresses)}.ring0_addr"):
-            addresses[str(configuration.number(f"nodelist.node.{len(addresses)}.nodeid"))] = address
-        return {node: (lookup(addresses[each])[0], port) for node, each in node_ids.items() if each in addresses}
+        with suppress(OSError):
+            port = configuration.number("totem.interface.0.mcastport") or DEFAULT_PORT
+            addresses: dict[str, str] = {}
+            while address := configuration.text(f"nodelist.node.{len(addresses)}.ring0_addr"):
+                addresses[str(configuration.number(f"nodelist.node.{len(addresses)}.nodeid"))] = address
+            listed = {node: addresses[node_id] for node, node_id in node_ids.items() if node_id in addresses}
+            self._endpoints = {node: (lookup(address)[0], port) for node, address in listed.items()}
 
     def _dropped(self) -> int:
         listing = self._cluster.output(["nft", "list", "counter", *TABLE.split(), "dropped"], COMMAND_TIMEOUT)
         return sum(map(int, re.findall(r"packets (\d+)", listing)))
 
     def _load(self, node: str) -> None:
-        self._cluster.load_rules(
-            ruleset(*self._endpoints[node]) if node else f"add table {TABLE}\ndelete table {TABLE}"
-        )
-        if node != self._excluded:
-            self._excluded = node
-            self._readings.clear()
+        if node and node not in self._endpoints:
+            raise OSError(f"Corosync's address of {node} is unknown")
+        self._cluster.load_rules(ruleset(*self._endpoints[node]) if node else _REMOVAL)
+        self._excluded, self._renewed_at = node, monotonic()

@@ -169,7 +169,8 @@ class TrafficLoop:
         self._addresses.observe(floating, instances.proxy_socket())
         further = instances.own_delays(now) | self._links.delays(floating, situation.reports.keys() - {situation.node})
         node_ids = instances.configuration.settings.node_ids
-        further |= self._ring.delays({node: node_ids[node] for node in exchange.addresses.keys() & node_ids.keys()})
+        peer_ids = {node: node_ids[node] for node in exchange.addresses if node in node_ids}
+        further |= self._ring.delays(peer_ids, self.lost_nodes.members)
         present = {node: address for node, address in exchange.addresses.items() if node not in self._absent}
         lateness = self._sampler.sample(now, instances.engines(), present, further, rule.tolerances(situation))
         self._own = replace(self._own, lateness=lateness)
@@ -186,7 +187,7 @@ class TrafficLoop:
             situation.reports[situation.node],
             votes=judgement.votes(),
             penalties=judgement.penalties(),
-            blocks=self._enforcer.blocked_services(judgement),
+            blocks=self._enforcer.blocked_services(judgement).union([RING] if self._ring.is_excluding() else ()),
             stand_ins=self._addresses.vote(situation, settings, findings),
         )
         situation = replace(situation, reports={**situation.reports, situation.node: self._own})
@@ -341,6 +342,8 @@ class TrafficLoop:
         if self._thread.is_alive():
             self._thread.join()
         self._sampler.probes.follow({})
+        with suppress(OSError):
+            self._ring.close()
         if self._exchange:
             self._exchange.send(NodeReport(instances={}, restriction=self._own.restriction))
             self._exchange.socket.close()
@@ -432,7 +435,8 @@ class TrafficLoop:
                 | {"request": target.request.name.lower(), "observer": observer, "seconds": lateness.seconds}
                 for observer, report in situation.reports.items()
                 for target, lateness in report.lateness.items()
-                if lateness.is_current
+                # No client waits for Corosync's packets.
+                if lateness.is_current and target.service != RING
             ],
             "silent": sorted(situation.silent),
             "stand_ins": {

@@ -72,6 +72,7 @@ class Site:
         self.pardons: dict[str, frozenset[str]] = {}
         self.eviction_obstacle = ""
         self.is_ring_broken = False
+        self.without_nftables: set[str] = set()
         self.started = {(node, service): -1000.0 for node in self.nodes for service in CLUSTERS}
         self.sentinels = {node: Sentinel(majority.Judgement(started_at=-1000.0), Window(scale)) for node in self.nodes}
         self.events: list[tuple[float, EscalationStep, str, str]] = []
@@ -109,7 +110,8 @@ class Site:
             targets += [Target(peer, service) for service in (*CLUSTERS, "memcached", "keystone")]
             targets += [Target(peer, "galera", Request.CAUSAL_READ), Target(peer, "rabbitmq", Request.LED_QUEUE)]
             targets += [Target(peer, service, Request.REPLICATION) for service in CLUSTERS]
-        targets += [Target(peer, RING, Request.REPLICATION) for peer in self.nodes if peer != observer]
+        for peer in set(self.nodes) - {observer}:
+            targets += [Target(peer, RING, Request.REPLICATION), Target(peer, RING, Request.HEARTBEAT)]
         return {
             target: max([QUICK, *(fault(observer, target) or 0.0 for fault in self.faults)])
             for target in targets
@@ -169,7 +171,8 @@ class Site:
         )
         sentinel.tolerances = tolerances(situation)
         judgement = sentinel.judgement = majority.judge(situation, sentinel.judgement)
-        sentinel.own = replace(own, votes=judgement.votes(), penalties=judgement.penalties())
+        blocks = frozenset(() if node in self.without_nftables else judgement.bans_in_force())
+        sentinel.own = replace(own, votes=judgement.votes(), penalties=judgement.penalties(), blocks=blocks)
         self._send(node)
         self._kill_or_start_members(node, judgement)
         eviction = majority.agreed(replace(situation, reports={**heard, node: sentinel.own}), WHOLE_NODE)
@@ -218,9 +221,11 @@ def unanswered(site: Site, node: str, *services: str, request: Request = Request
     )
 
 
-def loses_corosync_packets(node: str) -> Fault:
-    """Few of Corosync's pings between *node* and its peers are answered."""
-    return lambda observer, target: math.inf if target.service == RING and node in (observer, target.node) else None
+def loses_corosync_packets(node: str, request: Request = Request.REPLICATION) -> Fault:
+    """Few of Corosync's pings between *node* and its peers are answered, or none if *request* is HEARTBEAT."""
+    return lambda observer, target: (
+        math.inf if (target.service, target.request) == (RING, request) and node in (observer, target.node) else None
+    )
 
 
 def hang(site: Site, node: str) -> None:

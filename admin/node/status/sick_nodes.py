@@ -133,6 +133,8 @@ def _advice(finding: Finding) -> str:
         return "correct the cause on {node}, or wait: the sentinels have it fenced if its requests fail for a minute"
     if finding.step is Step.WITHDRAW:
         return "correct the cause on {node}; it then gets its clients back by itself"
+    if finding.step is Step.CUT_OFF and not finding.is_about_service and not finding.is_about_node:
+        return "repair the link of {node}; it is kept out of Corosync until that link no longer loses packets"
     if finding.step is Step.CUT_OFF:
         return "correct the cause on {node}; the sentinels cut it off, and readmit it or have it fenced after its ban"
     return f"wait a few seconds for the sentinels to {finding.step} it, and then correct the cause on {{node}}"

@@ -33,7 +33,7 @@ LAST_EVICTION = StateFile(
 MAX_DECISIONS = 20
 EVICTION_INTERVAL = 3600.0
 COMMAND_TIMEOUT = 3.0
-_UNDO_EXCLUSION = "Pacemaker fences the node. It may rejoin Corosync when its link no longer loses packets"
+_UNDO_EXCLUSION = "Repair the node's link. It rejoins Corosync when that link no longer loses packets"
 
 
 class Decisions:

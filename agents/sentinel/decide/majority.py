@@ -146,11 +146,11 @@ def judge(situation: Situation, previous: Judgement) -> Judgement:
         due.append(eviction)
         to_confirm.update(() if situation.eviction_obstacle else situation.clusters)
     # A node that has left Corosync counts here too, because its attempts to rejoin break the ring.
-    lossy = next((each for each in found if each.service == RING), None)
+    lossy = next((each for each in found if each.service == RING and each.request is Request.REPLICATION), None)
     if lossy and RING not in judgement.bans_in_force():
         to_confirm.update(situation.clusters)
         if lossy.seconds >= CUT_OFF_AFTER and situation.is_ring_broken:
-            obstacle = next(_fencing_obstacles(situation, judgement, lossy.node), "")
+            obstacle = next(_exclusion_obstacles(situation, judgement, lossy.node), "")
             due.append(_finding(situation, lossy, EscalationStep.CUT_OFF, obstacle))
     voted = {finding.service: (finding.node, situation.now) for finding in due if not finding.obstacle}
     return replace(judgement, due=tuple(due), to_confirm=frozenset(to_confirm), voted={**previous.voted, **voted})
@@ -197,7 +197,7 @@ def pardoned(judgement: Judgement, now: float) -> Judgement:
     """Return *judgement* with each ban and withdrawal expiring *now*, and with earlier relapses forgotten."""
 
     def shortened(penalties: Mapping[str, Penalty], step: EscalationStep) -> dict[str, Penalty]:
-        in_force = {service: each for service, each in penalties.items() if each.ended_at is None}
+        in_force = {service: each for service, each in penalties.items() if each.ended_at is None and service != RING}
         # A relapse doubles the length, so half of FIRST_LENGTH gives the next penalty the first length.
         return {service: replace(each, until=now, length=FIRST_LENGTH[step] / 2) for service, each in in_force.items()}
 
@@ -360,6 +360,15 @@ def _fencing_obstacles(situation: Situation, judgement: Judgement, node: str) ->
             yield from _obstacles(situation, judgement, service, node)
 
 
+def _exclusion_obstacles(situation: Situation, judgement: Judgement, node: str) -> Iterator[str]:
+    yield from _fencing_obstacles(situation, judgement, node)
+    # A silent link is not lossy, so it would pass for a good link with which to compare the link to *node*.
+    measured = situation.reports[situation.node].lateness
+    for other in _others(situation, RING, node):
+        if measured.get(Target(other, RING, Request.HEARTBEAT), Lateness()).seconds >= WITHDRAW_AFTER:
+            yield f"Corosync on {situation.node} does not reach {other} either"
+
+
 def _restrictions(situation: Situation, suspect: str) -> Iterator[str]:
     """Yield each node's reason for allowing no cut-off or eviction, such as maintenance mode.
 
@@ -428,7 +437,8 @@ def _continued(situation: Situation, judgement: Judgement, ban: Penalty, held: M
 
 def _continued_exclusion(situation: Situation, ban: Penalty, holders: set[str]) -> Penalty:
     now, node = situation.now, ban.finding.node
-    if holders >= set(situation.nodes) - situation.absent - {node} and is_majority(holders, situation.nodes):
+    dropping = {holder for holder in holders if RING in situation.reports[holder].blocks}
+    if dropping >= set(situation.nodes) - situation.absent - {node} and is_majority(dropping, situation.nodes):
         ban = replace(ban, confirmed_at=now)
     # Corosync's consensus timeout is the time for which the peers may disagree, and it is shorter than WINDOW.
     has_lapsed = now - ban.confirmed_at >= CUT_OFF_AFTER or node not in situation.nodes

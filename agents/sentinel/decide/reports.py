@@ -161,7 +161,7 @@ class NodeReport:
         restriction: Why the sender allows no cut-off or eviction, or "".
         votes: The cut-offs and the eviction to which it agrees.
         penalties: The withdrawals and bans that it holds.
-        blocks: The services whose banned member it has blocked.
+        blocks: The services whose banned member it has blocked, and RING if it drops an excluded node's packets.
         pardons: The services for which an operator has just ended the ban of its own node.
         holds: The floating addresses that Pacemaker has on its node.
         stand_ins: Its vote for each floating address that needs a stand-in.

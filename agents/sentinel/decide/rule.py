@@ -18,7 +18,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from quorate.agents.common.engine import Request
-from quorate.agents.sentinel.decide.reports import PROXY, WHOLE_NODE, Lateness, Situation, Target, is_majority
+from quorate.agents.sentinel.decide.reports import PROXY, RING, WHOLE_NODE, Lateness, Situation, Target, is_majority
 
 # All times are seconds at a time_scale of 1.
 LATE = 0.2
@@ -136,7 +136,7 @@ def suspicions(situation: Situation) -> list[Suspicion]:
             found += _seen_of_peers(situation, target)
         found += _seen_of_itself(situation, target)
     found.sort(key=lambda suspicion: -suspicion.seconds)
-    return [*_whole_nodes(situation, found), *found]
+    return [*_whole_nodes(situation, found), *_leaving_nodes(situation, found), *found]
 
 
 def tolerances(situation: Situation) -> dict[str, float]:
@@ -349,6 +349,16 @@ def _isolation(situation: Situation) -> Iterator[Suspicion]:
             evidence="It reaches neither the sentinels nor the services of a majority",
             is_own_report=True,
         )
+
+
+def _leaving_nodes(situation: Situation, found: Collection[Suspicion]) -> Iterator[Suspicion]:
+    """Yield a suspicion of each whole node whose Corosync link is an outlier while the ring is broken.
+
+    The node's services may still work. But fencing follows in a few seconds, and its clients should leave before that.
+    """
+    for each in found:
+        if each.service == RING and situation.is_ring_broken:
+            yield replace(each, service=WHOLE_NODE, evidence=f"{each.evidence}. This concerns Corosync")
 
 
 def _whole_nodes(situation: Situation, found: Collection[Suspicion]) -> Iterator[Suspicion]:
