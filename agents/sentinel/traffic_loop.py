@@ -242,6 +242,8 @@ class TrafficLoop:
         plans = dict(
             planner.for_members(view.situation, present, engines, stopped=stopped, expects_answers=expects_answers)
         )
+        banned = {service: ban.finding.node for service, ban in view.judgement.bans_in_force().items()}
+        plans.update(planner.for_banned(view.situation, present, engines, banned))
         plans.update(planner.for_caches(present, instances.cache_port()))
         plans.update(planner.for_addresses(holders, self._addresses.listeners if expects_answers else ()))
         self._sampler.probes.follow(plans)

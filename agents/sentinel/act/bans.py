@@ -37,6 +37,8 @@ LEASE = 15
 """Seconds until a block expires. A restarted sentinel can renew the block within that time."""
 LOST_NODE_BLOCK = 60.0
 """Seconds for which a lost node is blocked, unless it rejoins earlier. Fencing should have completed by then."""
+PROBE_MARK = 0x71
+"""The packet mark with which the sentinel's own probes pass the blocks. Only root can set a mark."""
 LIST_BLOCKS = ("sh", "-c", f"nft list table {TABLE} 2>/dev/null; exit 0")
 COMMAND_TIMEOUT = 3.0
 FLUSH_TIMEOUT = 0.5
@@ -101,6 +103,7 @@ def _family_rules(blocks: Blocks, *, ipv6: bool) -> str:
         {sets}
         chain output_{ip} {{
             type filter hook output priority -10
+            meta mark {PROBE_MARK} accept
             {both_directions}
             {ip} daddr . tcp dport @caches_{ip} meta skuid != 0 reject with tcp reset
         }}

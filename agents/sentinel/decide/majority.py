@@ -35,8 +35,8 @@ Invariants:
     2. A member is cut off only while the remaining members are a majority that has all acknowledged data.
     3. A sentinel votes against only one member of a cluster within WINDOW, and casts no vote within WINDOW after its
        own start. So late or lost reports cannot remove two members.
-    4. A ban ends when its time is over and the member's node answers in time. A ban also ends if a majority of the
-       members has not upheld it for WINDOW, or if a sentinel reports a restriction.
+    4. A ban ends when its time is over and the member's node and link have answered in time for WINDOW. A ban also
+       ends if a majority of the members has not upheld it for WINDOW, or if a sentinel reports a restriction.
     5. A withdrawal or ban that closely follows another one of the same service lasts twice as long, on whichever node.
        So a fault that persists, or that moves with the clients, interrupts the clients ever more rarely.
     6. A node is evicted only after it has failed its peers' plain requests for 60 s (EVICT_AFTER), and only if every
@@ -426,11 +426,14 @@ def _continued(situation: Situation, judgement: Judgement, ban: Penalty, held: M
     running = [holder for holder in (*holders, situation.node) if situation.member(holder, service)]
     if is_majority(running, situation.clusters.get(service, ())):
         ban = replace(ban, confirmed_at=now)
+    is_suspected = any(each.node == node and each.service == service for each in judgement.suspicions)
+    if is_suspected:
+        # Most requests succeed even on a lossy link, so one good moment does not end the ban.
+        ban = replace(ban, until=max(ban.until, now + WINDOW))
     is_pardoned = node in situation.reports and service in situation.reports[node].pardons
     if is_pardoned or node in situation.absent:
         ban = replace(ban, until=min(ban.until, now))
-    is_sick = node in situation.absent or judgement.useless[0] == node
-    is_sick |= any(each.node == node and each.service == service for each in judgement.suspicions)
+    is_sick = is_suspected or node in situation.absent or judgement.useless[0] == node
     has_lapsed = now - ban.confirmed_at >= WINDOW or node not in situation.nodes or any(_restrictions(situation, node))
     return replace(ban, ended_at=now) if has_lapsed or (now >= ban.until and not is_sick) else ban
 

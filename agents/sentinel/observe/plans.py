@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
+import itertools
+import socket
 import time
 from collections.abc import Collection, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
 from quorate.agents.common.engine import Engine, Peer, Request, Send
+from quorate.agents.sentinel.act.bans import PROBE_MARK
 from quorate.agents.sentinel.decide.reports import NOT_READY, Situation, Target
 from quorate.agents.sentinel.decide.rule import LATE
 from quorate.agents.sentinel.observe.listeners import HttpListener
 from quorate.agents.sentinel.observe.probes import INTERVAL, SUSPECT_INTERVAL, Plan
 from quorate.lib.probes import tls
 from quorate.lib.probes.tcp import HealthCheckError, ProbeConnection
-from quorate.lib.system.addresses import with_port
+from quorate.lib.system.addresses import is_ipv6, with_port
 from quorate.lib.system.deadline import Deadline
 
 if TYPE_CHECKING:
@@ -37,6 +40,9 @@ HTTP_ALLOWANCE = 0.8
 
 A worker may first have to finish earlier requests, such as logins. The time to connect gets no such allowance.
 """
+
+HANDSHAKES = 3
+"""How many round trips in a row one probe of a banned member's link makes, so that a mild loss is found too."""
 
 _PADDING = "x" * 1500
 _CACHE_REQUEST = f"get{f' quorate-sentinel-{_PADDING[:230]}' * 6}\r\nstats\r\n".encode()
@@ -93,6 +99,24 @@ class Planner:
                     listener = HttpListener(service, (address, instance.port), has_tls=instance.scheme == "https")
                     plan = self._http_plan(listener, is_proxy=False, is_expected=is_expected, is_guess=not has_sentinel)
                     yield Target(node, service), plan
+
+    def for_banned(
+        self,
+        situation: Situation,
+        addresses: Mapping[str, str],
+        engines: Mapping[str, Engine],
+        banned: Mapping[str, str],
+    ) -> Iterator[tuple[Target, Plan]]:
+        """Yield the plans for the replication links to the *banned* member of each service, once it has stopped.
+
+        Without them, a lossy link would show only when the member returns, and delays all clients again.
+        """
+        for service, node in banned.items():
+            ports = engines[service].replication_ports if service in engines else ()
+            if ports and node in addresses and node in situation.reports and not situation.member(node, service):
+                send = partial(handshakes, addresses[node], ports, LATE * self._scale)
+                plan = Plan(key=(addresses[node], ports), probe=partial(_without_connection, send), is_guess=True)
+                yield Target(node, service, Request.REPLICATION), plan
 
     def for_caches(self, addresses: Mapping[str, str], port: int) -> Iterator[tuple[Target, Plan]]:
         """Yield the probe plans for the peers' memcached servers, which the peers' reports do not list.
@@ -157,6 +181,23 @@ def http_requests(host: Host, listener: HttpListener, *, is_proxy: bool, scale: 
             due_at = started + (HTTP_INTERVAL - INTERVAL if is_proxy else SUSPECT_INTERVAL)
 
     yield send
+
+
+def _without_connection(send: Send, _: Deadline) -> nullcontext[Send]:
+    return nullcontext(send)
+
+
+def handshakes(address: str, ports: Collection[int], timeout: float, _: Deadline) -> None:
+    """Raise HealthCheckError unless the kernel at *address* accepts or refuses each connection within *timeout*."""
+    for port in itertools.islice(itertools.cycle(ports), HANDSHAKES):
+        with socket.socket(socket.AF_INET6 if is_ipv6(address) else socket.AF_INET) as sock:
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, PROBE_MARK)
+            sock.settimeout(timeout)
+            try:
+                with suppress(ConnectionRefusedError):
+                    sock.connect((address, port))
+            except OSError as error:
+                raise HealthCheckError(f"{with_port(address, port)}: {error}", timed_out=True) from None
 
 
 @contextmanager

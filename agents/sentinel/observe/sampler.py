@@ -72,7 +72,7 @@ class Sampler:
         for service, engine in engines.items():
             for node in addresses.keys() & engine.nodes if engine.replication_ports else ():
                 link = Target(node, service, Request.REPLICATION)
-                delays[link] = math.inf if link in self._retransmissions.lossy else 0.0
+                delays[link] = math.inf if link in self._retransmissions.lossy else delays.get(link, 0.0)
         self._recorded.append((now, elapsed, delays))
         return self._window.add(now, elapsed, delays)
 

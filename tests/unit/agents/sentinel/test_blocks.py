@@ -4,16 +4,21 @@ from __future__ import annotations
 
 import os
 import socket
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
 
 import pytest
 
+from quorate.agents.sentinel import ring_keeper
 from quorate.agents.sentinel.act import bans, client_resets
 from quorate.agents.sentinel.act.bans import Blocker, Blocks
 from quorate.agents.sentinel.act.client_resets import PERIOD, ClientResets
 from quorate.agents.sentinel.observe.datagrams import Stamp
+from quorate.agents.sentinel.observe.plans import handshakes
 from quorate.agents.sentinel.pacemaker import Cluster
+from quorate.lib.probes.tcp import HealthCheckError
+from quorate.lib.system.deadline import Deadline
 from quorate.lib.system.host import RealHost
 from tests.support.bridged_hosts import BridgedHosts
 from tests.support.calling import RecordingLog
@@ -88,6 +93,42 @@ def test_block_closes_nothing_and_passes_nothing(network: Network, kind: str) ->
     network.block(Blocks())
     assert network.reaches("n1", "n3")
     assert network.sh("n1", "nft list tables") == ""
+
+
+def test_probe_passes_the_block_and_finds_lost_packets(network: Network) -> None:
+    def probe() -> None:
+        with network.on("n1"):
+            handshakes(network.addresses["n3"], (PORT,), 0.5, Deadline(time, 5))
+
+    network.servers["n3"].close()
+    network.block(Blocks(members=network.sick))
+    probe()
+    every_third = f"tcp dport {PORT} numgen inc mod 3 == 2 drop"
+    network.sh(
+        "n3", f"nft 'table inet loss {{ chain input {{ type filter hook input priority 0; {every_third}; }}; }}'"
+    )
+    with pytest.raises(HealthCheckError):
+        probe()
+
+
+def test_exclusion_drops_and_counts_only_the_nodes_corosync_packets(network: Network) -> None:
+    def exclude() -> None:
+        with network.on("n1"):
+            Cluster().load_rules(ring_keeper.ruleset(network.addresses["n3"], PORT))
+
+    with network.on("n1"):
+        corosync = network.stack.enter_context(socket.socket(network.family, socket.SOCK_DGRAM))
+    corosync.bind((network.addresses["n1"], PORT))
+    corosync.settimeout(5)
+    exclude()
+    for node in ("n3", "n2"):
+        assert network.reaches(node, "n1")
+        with network.on(node), socket.socket(network.family, socket.SOCK_DGRAM) as sender:
+            sender.sendto(node.encode(), corosync.getsockname())
+    assert corosync.recv(10) == b"n2"
+    # A renewal of the lease must not reset the counter.
+    exclude()
+    assert "packets 1 " in network.sh("n1", f"nft list counter {ring_keeper.TABLE} dropped")
 
 
 def test_block_ends_by_itself(network: Network, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import math
 
 import pytest
 from hypothesis import settings
@@ -12,7 +13,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, rule, run_stat
 from quorate.agents.common.engine import Confirmation, Request
 from quorate.agents.sentinel.decide import majority
 from quorate.agents.sentinel.decide.majority import EVICT_AFTER
-from quorate.agents.sentinel.decide.reports import RING, WHOLE_NODE, EscalationStep
+from quorate.agents.sentinel.decide.reports import RING, WHOLE_NODE, EscalationStep, Target
 from quorate.agents.sentinel.decide.rule import WINDOW
 from tests.support.simulated_sentinels import (
     CLUSTERS,
@@ -112,6 +113,21 @@ def test_ban_outlasts_its_time_while_the_node_hangs() -> None:
     heal(site)
     site.run(WINDOW + 2)
     assert not site.banned("galera")
+
+
+def test_ban_outlasts_its_time_while_the_link_loses_packets_now_and_then(banned: Site) -> None:
+    link = Target("n3", "galera", Request.REPLICATION)
+    other_links = {Target(node, "galera", Request.REPLICATION): 0.0 for node in ("n1", "n2")}
+
+    def run(seconds: float, pattern: tuple[float, ...]) -> None:
+        for delay in itertools.islice(itertools.cycle(pattern), round(seconds / TICK)):
+            probed = {node: banned.delays(node) | other_links | {link: delay} for node in ("n1", "n2")}
+            banned.step(probed | {"n3": banned.delays("n3")})
+
+    run(90, (math.inf,) * 3 + (0.0,) * 4)
+    assert ("n3", "galera") not in banned.started
+    run(WINDOW + 1, (0.0,))
+    assert ("n3", "galera") in banned.started
 
 
 def test_cleanup_ends_a_ban(banned: Site) -> None:
