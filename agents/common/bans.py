@@ -44,7 +44,7 @@ def read_status(host: Host, service: str, instance: str) -> BanStatus:
     """Ask the local sentinel about the resource *instance*. Without an answer, there is no ban."""
     state, _, seconds = sentinel_client.ask(host, f"ban {service}", RUN_DIR).partition(" ")
     if state == "banned" and seconds.isdecimal():
-        length = f"for another {seconds} s" if int(seconds) else "until its node answers in time"
+        length = f"for at least another {seconds} s" if int(seconds) else "until its node answers in time"
         reason = f"{BANNED} Stopped as sick {length}. To end that: quorate-recover {instance} --cleanup"
         return BanStatus(error=StartDeferred(reason, min(max(int(seconds), SHORTEST_DELAY), LONGEST_DELAY)))
     return BanStatus(has_just_ended=state == "returning")

@@ -146,11 +146,12 @@ class Clustered(Filtered):
         The error is raised only while a majority of the members runs without this member.
         """
         from quorate.agents.common import bans
+        from quorate.lib.ocf.backoff import RETRY_DELAY, StartDeferred
 
         ban = bans.read_status(self.host, self.name, self.context.instance)
-        error: OcfError | None = ban.error
+        error = ban.error
         if ban.has_just_ended and (cause := self.remaining_cause() or bans.slow_disk(self.data_path())):
-            error = OcfError(ERR_GENERIC, cause)
+            error = StartDeferred(cause, RETRY_DELAY)
         if error and self._does_majority_run():
             raise error
 

@@ -80,6 +80,19 @@ def delay_next_start(context: ActionContext, delay: int = RETRY_DELAY) -> None:
     context.log.warning(f"start: Pacemaker will retry in {delay} s")
 
 
+def defer_next_start(context: ActionContext, delay: int) -> None:
+    """Like :func:`delay_next_start`, for a start that has failed on purpose.
+
+    Such starts must not add up to ``migration-threshold``, because Pacemaker would then try no start until
+    ``failure-timeout``, even if the instance were needed. Pacemaker adds the present failure to the count afterwards.
+    """
+    delay_next_start(context, delay)
+    argv = ["attrd_updater", "-n", f"fail-count-{context.instance}#start_0", "-U", "0"]
+    result = context.host.run(argv, timeout=COMMAND_TIMEOUT, env=ENVIRONMENT)
+    if result.rc:
+        context.log.warning(f"start: cannot reset the count of deferred starts: {result.last_line()}")
+
+
 def remove_delay(context: ActionContext) -> None:
     """Delete the delay, which crm_failcount shows as INFINITY even after it has expired. Errors are logged."""
     if not context.node_id:

@@ -266,7 +266,7 @@ class Daemon(Agent):
             try:
                 has_failed_before = backoff.record_failed_start(self.context)
                 if isinstance(error, backoff.StartDeferred):
-                    backoff.delay_next_start(self.context, error.delay)
+                    backoff.defer_next_start(self.context, error.delay)
                 elif has_failed_before and self.context.node_id and self.may_delay_start():
                     backoff.delay_next_start(self.context)
             except (OcfError, OSError) as delay_error:

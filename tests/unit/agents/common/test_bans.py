@@ -10,6 +10,7 @@ from quorate.lib.ocf import sentinel_client
 from quorate.lib.ocf.declare import RUN_DIR
 from quorate.lib.rc import ERR_GENERIC, NOT_RUNNING, SUCCESS
 from quorate.lib.system.disk import DiskProblem
+from quorate.lib.system.host import Result
 from tests.support.fake_host import FakeCluster
 from tests.support.galera_node import GaleraNode, U
 
@@ -35,9 +36,7 @@ def replies(monkeypatch: pytest.MonkeyPatch) -> dict[str, str]:
     return by_request
 
 
-@pytest.mark.parametrize(
-    ("reply", "length"), [("banned 42", "for another 42 s"), ("banned 0", "until its node answers")]
-)
+@pytest.mark.parametrize(("reply", "length"), [("banned 42", "another 42 s"), ("banned 0", "until its node answers")])
 def test_start_waits_for_the_end_of_the_ban(node: GaleraNode, replies: dict[str, str], reply: str, length: str) -> None:
     replies["ban galera"] = reply
     rc, reason = node.act("start")
@@ -47,6 +46,15 @@ def test_start_waits_for_the_end_of_the_ban(node: GaleraNode, replies: dict[str,
     assert not node.host.spawned
     replies["ban galera"] = "returning"
     assert node.act("start") == (SUCCESS, "")
+
+
+def test_starts_during_a_ban_do_not_add_up_to_the_migration_threshold(
+    node: GaleraNode, replies: dict[str, str]
+) -> None:
+    node.host.commands["cibadmin"] = node.host.commands["attrd_updater"] = Result(0, "", "")
+    replies["ban galera"] = "banned 8"
+    assert node.act("start")[0] == ERR_GENERIC
+    assert ["attrd_updater", "-n", "fail-count-galera#start_0", "-U", "0"] in node.host.ran
 
 
 def test_only_the_probe_of_a_cleanup_asks_for_a_pardon(node: GaleraNode, replies: dict[str, str]) -> None:
