@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import secrets
+import ssl
 import threading
 import time
 from collections.abc import Iterator, Sequence
@@ -65,13 +66,13 @@ class ApiClient(Client):
 
     pause = 0.5
 
-    def __init__(self, clouds: Path) -> None:
+    def __init__(self, clouds: Path, timeout: float = 20) -> None:
         super().__init__()
-        self._settings = yaml.safe_load(clouds.read_text())["clouds"]["admin"]
+        self._settings = yaml.safe_load(clouds.read_text())["clouds"]["admin"] | {"api_timeout": timeout}
         self._cloud = self.connect()
 
     def connect(self) -> Any:
-        cloud = openstack.connect(load_yaml_config=False, load_envvars=False, api_timeout=20, **self._settings)
+        cloud = openstack.connect(load_yaml_config=False, load_envvars=False, **self._settings)
         cloud.session.session.trust_env = False
         return cloud
 
@@ -90,10 +91,11 @@ class ApiClient(Client):
 
 
 class _Reconnecting(Client):
-    """Goes to the next of *addresses* after an error."""
+    """Goes to the next of *addresses* after an error. With a *ca_file*, it uses TLS."""
 
-    def __init__(self, addresses: Sequence[str], user: str, password: str) -> None:
+    def __init__(self, addresses: Sequence[str], user: str, password: str, ca_file: Path | None = None) -> None:
         super().__init__()
+        self._tls = ssl.create_default_context(cafile=ca_file) if ca_file else None
         self._addresses = itertools.cycle(addresses)
         self._user = user
         self._password = password
@@ -118,7 +120,7 @@ class SqlClient(_Reconnecting):
     """Inserts into the database that is named like its user."""
 
     def connect(self, address: str) -> Any:
-        login = {"user": self._user, "password": self._password, "database": self._user}
+        login = {"user": self._user, "password": self._password, "database": self._user, "ssl": self._tls}
         connection = pymysql.connect(host=address, autocommit=True, connect_timeout=3, read_timeout=10, **login)
         connection.cursor().execute(f"CREATE TABLE IF NOT EXISTS {self.name} (number INT PRIMARY KEY)")
         return connection
@@ -138,7 +140,10 @@ class QueueClient(_Reconnecting):
 
     def connect(self, address: str) -> Any:
         login = pika.PlainCredentials(self._user, self._password)
-        parameters = pika.ConnectionParameters(address, credentials=login, heartbeat=10, socket_timeout=3)
+        tls = pika.SSLOptions(self._tls, address) if self._tls else None
+        parameters = pika.ConnectionParameters(
+            address, credentials=login, heartbeat=10, socket_timeout=3, ssl_options=tls
+        )
         channel = pika.BlockingConnection(parameters).channel()
         channel.queue_declare(self.name, durable=True, arguments={"x-queue-type": "quorum"})
         channel.confirm_delivery()

@@ -21,6 +21,7 @@ from quorate.lib.cluster.parallel import call_each
 
 NAME = "quorate-deploy"
 NETWORK = "172.30.93."
+IPV6_NETWORK = "fd00:93::"
 FENCING = "fencing: [{name: power, agent: fence_quorate_lab, parameters: {secret_file: /root/fencing.secret}}]\n"
 _FENCE_AGENT = "/usr/sbin/fence_quorate_lab"
 LineHandler = Callable[[subprocess.Popen[str], str], None]
@@ -52,24 +53,38 @@ for entry in $QUORATE_LAB_INTERFACES; do
     ip link set dev "$current" down
     ip link set dev "$current" name "${entry#*=}" up
 done
+# Docker disables IPv6 on a network that it has no IPv6 addresses for.
+if [ -n "$IPV6_ADDRESS" ]; then
+    unshare --mount sh -ec 'mount -t proc proc /mnt; echo 0 >/mnt/sys/net/ipv6/conf/all/disable_ipv6'
+    ip address add "$IPV6_ADDRESS/64" dev eth0 nodad
+fi
 # Debian's installer writes this line, and Docker writes the file again at each start.
 [ -e /etc/corosync/authkey ] || echo "127.0.1.1 $(hostname)" >>/etc/hosts
 exec /usr/lib/quorate-lab/start-systemd
 """
 
 
-def node_list(names: Sequence[str]) -> str:
-    """Return the section ``nodes`` of a topology. The address of nN ends in 1N."""
-    return "nodes:\n" + "".join(f"  - {{name: {name}, address: {NETWORK}1{name[1:]}}}\n" for name in names)
+def address_of(name: str, network: str = NETWORK) -> str:
+    """Return the address of the node *name* in *network*. The address of nN ends in 1N."""
+    return f"{network}1{name[1:]}"
+
+
+def node_list(names: Sequence[str], network: str = NETWORK) -> str:
+    """Return the section ``nodes`` of a topology."""
+    return "nodes:\n" + "".join(f"  - {{name: {name}, address: {address_of(name, network)}}}\n" for name in names)
 
 
 @dataclass
 class Machines:
-    """The containers of *lab*, and a workstation in *directory*. *ssh* is the command that logs in to them."""
+    """The containers of *lab*, and a workstation in *directory*. *ssh* is the command that logs in to them.
+
+    With *ipv6*, the nodes' names resolve to addresses in IPV6_NETWORK. Only ssh and fencing then use IPv4.
+    """
 
     lab: Lab
     image: str
     directory: Path
+    ipv6: bool = False
 
     @property
     def ssh(self) -> str:
@@ -125,6 +140,9 @@ class Machines:
         options = {"extra_hosts": lab.layout.hosts, **systemd.container_options(), **options}
         interfaces = (f"{further.addresses[node]}={further.interface}" for further in lab.layout.further_networks)
         options["environment"][containers.INTERFACES_VARIABLE] = " ".join(interfaces)
+        if self.ipv6:
+            options["environment"]["IPV6_ADDRESS"] = address_of(node, IPV6_NETWORK)
+            options["extra_hosts"] |= {name: address_of(name, IPV6_NETWORK) for name in lab.nodes}
         container = lab.client.containers.create(
             image or self.image,
             ["/root/boot"],
@@ -169,6 +187,9 @@ def create_surroundings(machines: Machines) -> None:
     bringup.down(lab.name, client)
     containers.check_range(client, lab.layout)
     containers.create_networks(client, lab.layout)
+    if machines.ipv6:
+        bridge = f"br-{client.networks.get(lab.layout.network).id[:12]}"
+        subprocess.run(["ip", "address", "add", f"{IPV6_NETWORK}1/64", "dev", bridge, "nodad"], check=True)
     # The gateway needs Python, which a minimal machine lacks.
     gateway = containers.create_gateway(client, lab.layout, layers.ensure_stock(client), machines.image)
     files = bringup.gateway_files(lab.secrets, Path(fence_gateway.__file__).read_bytes())
@@ -178,7 +199,9 @@ def create_surroundings(machines: Machines) -> None:
 
 
 @contextmanager
-def stock_machines(names: Sequence[str], release: int, directory: Path, *, minimal: bool = False) -> Iterator[Machines]:
+def stock_machines(
+    names: Sequence[str], release: int, directory: Path, *, minimal: bool = False, ipv6: bool = False
+) -> Iterator[Machines]:
     """Yield booted machines with a fencing device. Unless they are *minimal*, the services' packages are running.
 
     With QUORATE_KEEP=1 in the environment, they stay for inspection until ``quorate lab down --name quorate-deploy``.
@@ -187,7 +210,7 @@ def stock_machines(names: Sequence[str], release: int, directory: Path, *, minim
     image = layers.ensure_stock(client, release, minimal=minimal)
     (directory / "machines.yaml").write_text(f"{node_list(names)}{FENCING}tls: sst\nservices: {{}}\n")
     lab = open_lab(NAME, client, directory / "machines.yaml")
-    machines = Machines(lab, image, directory)
+    machines = Machines(lab, image, directory, ipv6)
     try:
         create_surroundings(machines)
         call_each(machines.install, names)
