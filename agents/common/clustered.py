@@ -15,7 +15,6 @@ from quorate.lib.rc import (
     DEGRADED,
     ERR_ARGS,
     ERR_CONFIGURED,
-    ERR_GENERIC,
     ERR_INSTALLED,
     NOT_RUNNING,
     SUCCESS,

@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING
 from quorate.agents.common.engine import Engine
 from quorate.agents.sentinel.background import Tasks
 from quorate.agents.sentinel.decide.reports import Situation
+from quorate.agents.sentinel.observe.probes import PROBE_MARK
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.lib.ocf import Log
 from quorate.lib.probes.tcp import HealthCheckError, NotConnectedError, ProbeConnection
@@ -37,8 +38,6 @@ LEASE = 15
 """Seconds until a block expires. A restarted sentinel can renew the block within that time."""
 LOST_NODE_BLOCK = 60.0
 """Seconds for which a lost node is blocked, unless it rejoins earlier. Fencing should have completed by then."""
-PROBE_MARK = 0x71
-"""The packet mark with which the sentinel's own probes pass the blocks. Only root can set a mark."""
 LIST_BLOCKS = ("sh", "-c", f"nft list table {TABLE} 2>/dev/null; exit 0")
 COMMAND_TIMEOUT = 3.0
 FLUSH_TIMEOUT = 0.5

@@ -11,11 +11,10 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from quorate.agents.common.engine import Engine, Peer, Request, Send
-from quorate.agents.sentinel.act.bans import PROBE_MARK
 from quorate.agents.sentinel.decide.reports import NOT_READY, Situation, Target
 from quorate.agents.sentinel.decide.rule import LATE
 from quorate.agents.sentinel.observe.listeners import HttpListener
-from quorate.agents.sentinel.observe.probes import INTERVAL, SUSPECT_INTERVAL, Plan
+from quorate.agents.sentinel.observe.probes import INTERVAL, PROBE_MARK, SUSPECT_INTERVAL, Plan
 from quorate.lib.probes import tls
 from quorate.lib.probes.tcp import HealthCheckError, ProbeConnection
 from quorate.lib.system.addresses import is_ipv6, with_port

@@ -27,6 +27,8 @@ TIMEOUT = 8.0
 RETRY_INTERVAL = 1.0
 """Seconds between two attempts while a service refuses the request, because the service may log each attempt."""
 UNPROVEN_INTERVAL = 5.0
+PROBE_MARK = 0x71
+"""The packet mark with which a probe passes the blocks of a ban. Only root can set a mark."""
 SUSPECT_INTERVAL = 0.75
 """The maximum seconds between two requests to any target on the only node that has late targets."""
 
