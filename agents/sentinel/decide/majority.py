@@ -426,14 +426,14 @@ def _continued(situation: Situation, judgement: Judgement, ban: Penalty, held: M
     running = [holder for holder in (*holders, situation.node) if situation.member(holder, service)]
     if is_majority(running, situation.clusters.get(service, ())):
         ban = replace(ban, confirmed_at=now)
-    is_suspected = any(each.node == node and each.service == service for each in judgement.suspicions)
-    if is_suspected:
-        # Most requests succeed even on a lossy link, so one good moment does not end the ban.
+    late_requests = {each.request for each in judgement.suspicions if each.node == node and each.service == service}
+    if late_requests and now < ban.until:
+        # Most requests succeed even on a lossy link, so one good moment does not end the ban. An operator can.
         ban = replace(ban, until=max(ban.until, now + WINDOW))
     is_pardoned = node in situation.reports and service in situation.reports[node].pardons
     if is_pardoned or node in situation.absent:
         ban = replace(ban, until=min(ban.until, now))
-    is_sick = is_suspected or node in situation.absent or judgement.useless[0] == node
+    is_sick = bool(late_requests - {Request.REPLICATION}) or node in situation.absent or judgement.useless[0] == node
     has_lapsed = now - ban.confirmed_at >= WINDOW or node not in situation.nodes or any(_restrictions(situation, node))
     return replace(ban, ended_at=now) if has_lapsed or (now >= ban.until and not is_sick) else ban
 

@@ -130,6 +130,25 @@ def test_ban_outlasts_its_time_while_the_link_loses_packets_now_and_then(banned:
     assert ("n3", "galera") in banned.started
 
 
+@pytest.mark.parametrize("command", ["cleanup", "clear-history"])
+def test_operator_ends_a_ban_although_the_link_is_lossy(banned: Site, command: str) -> None:
+    links = {Target(node, "galera", Request.REPLICATION): math.inf if node == "n3" else 0.0 for node in banned.nodes}
+
+    def run(seconds: float) -> None:
+        for _ in range(round(seconds / TICK)):
+            banned.step({node: banned.delays(node) | (links if node != "n3" else {}) for node in banned.nodes})
+
+    run(70)
+    assert banned.banned("galera") == {"n3"}
+    if command == "cleanup":
+        banned.pardons["n3"] = frozenset({"galera"})
+    else:
+        for sentinel in banned.sentinels.values():
+            sentinel.judgement = majority.pardoned(sentinel.judgement, banned.now)
+    run(1)
+    assert ("n3", "galera") in banned.started
+
+
 def test_cleanup_ends_a_ban(banned: Site) -> None:
     banned.pardons["n3"] = frozenset({"galera"})
     banned.run(1)
