@@ -102,7 +102,7 @@ def is_lossy(earlier: Pings, later: Pings, *, is_excluded: bool) -> bool:
     """Return whether a link has lost most packets between two readings. A silent link is lossy only if excluded."""
     sent, pongs, received = (new - old for new, old in zip(later, earlier, strict=True))
     if is_excluded:
-        # The dropped packets cannot be told apart. The peer sends as many pings as this node, and the rest are pongs.
+        # The count has both pings and pongs. The peer sends as many pings as this node, so the rest are pongs.
         return sent < MIN_PINGS or received - sent < RECOVERED * sent
     return sent >= MIN_PINGS and received > 0 and pongs <= LOSSY * sent
 
