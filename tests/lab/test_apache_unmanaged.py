@@ -78,6 +78,12 @@ def test_an_unmanaged_application_outlives_stops_and_recoveries(node: Sandbox) -
     assert serving_pid(node, UNMANAGED) == unmanaged
     assert keystone.pid() == main
 
+    # In a recovery, the start can come before Apache has replaced the daemon process that the stop has ended.
+    for _ in range(5):
+        keystone.expect("stop")
+        keystone.expect("start")
+        assert serving_pid(node, UNMANAGED) == unmanaged
+
     for fault in ("kill -KILL {}", "kill -STOP {}", "pkill -STOP -P {}"):
         node.sh(fault.format(keystone.pid()))
         assert_only_the_resource_stops(node, keystone)

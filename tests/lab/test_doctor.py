@@ -312,7 +312,8 @@ def test_keys_that_differ_are_found_and_never_transmitted(cluster: Cluster) -> N
     assert not first & second
     traffic = "".join(runs)
     stored = (path for path in (cluster.directory / "site/secrets").rglob("*") if path.parent.name != "node-ids")
-    secrets = [path.read_bytes().strip() for path in stored if path.is_file() and path.name != ".format"]
+    # An empty file is only a marker.
+    secrets = {path.read_bytes().strip() for path in stored if path.is_file() and path.name != ".format"} - {b""}
     assert len(secrets) > 5
     assert not [secret for secret in secrets if secret in traffic.encode()]
 

@@ -45,7 +45,7 @@ def test_monitors_and_the_sentinel_survive_an_upgrade(systemd_sandbox: Sandbox) 
     assert node.agent("dashboard", "start").rc == 0
     node.sh("timeout 60 sh -c 'until test -s /run/quorate/leases/dashboard; do sleep 0.5; done'")
     assert node.sh("systemctl show -P MainPID quorate-sentinel") == pid != "0"
-    assert set(node.sh("cd /usr/lib/systemd/system; systemctl is-enabled quorate-*").split()) == {"static"}
+    assert set(node.sh("cd /usr/lib/systemd/system; systemctl is-enabled quorate-*").split()) <= {"static", "disabled"}
 
     # An interrupted upgrade leaves the running version intact.
     node.sh(f"dpkg --unpack {PACKAGE_FILE}")

@@ -151,6 +151,8 @@ def test_edited_topology_keeps_manual_changes(shell: PacemakerShell) -> None:
         SettingKey(Section.RESOURCE, "power", SettingKind.PARAMETER, "ip"): "192.0.2.10",
         SettingKey(Section.NODE, "n1", SettingKind.ATTRIBUTE, "rack"): "r2",
         SettingKey(Section.RESOURCE_DEFAULT, "failure-timeout"): "99s",
+        # The device's own value is unchanged, but now differs from the default.
+        SettingKey(Section.RESOURCE, "power", SettingKind.META, "failure-timeout"): "0s",
     }
 
 

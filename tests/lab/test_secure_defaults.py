@@ -166,6 +166,8 @@ def test_install_script_replaces_no_secret_unless_told_to(sandbox: Sandbox) -> N
     secrets = install(sandbox)
     others = Secrets({})
     render(TOPOLOGY, others)
+    # No file of a controller has this password.
+    del others.generated["hypervisor-amqp-password"]
     for name, value in others.generated.items():
         if "tls/" in name or value == secrets[name]:
             # A certificate may be renewed at any time, and the node ids are the same in every render.

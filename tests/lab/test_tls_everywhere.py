@@ -97,7 +97,7 @@ def test_every_connection_uses_tls_after_the_switch(systemd_sandbox: Sandbox, mo
         printf '127.0.0.1 localhost\\nfd00::1 n1\\nfd02::10 cloud.test\\n' > /etc/hosts""")
 
     # Switch an existing cluster, as the guide says.
-    before = parse_topology(CLUSTER)
+    before = parse_topology(f"{CLUSTER}tls: sst")
     assert install(node, before, secrets, "--replace-keys").rc == 0
     node.sh("systemctl daemon-reload; systemctl try-restart epmd.socket")
     for name in ("galera", "rabbitmq"):
