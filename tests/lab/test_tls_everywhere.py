@@ -56,7 +56,7 @@ conf.register_opt(cfg.StrOpt("connection"), "api_database")
 url = conf.api_database.connection
 print(sqlalchemy.create_engine(url).connect().exec_driver_sql("SHOW STATUS LIKE 'Ssl_version'").one()[1])
 try:
-    sqlalchemy.create_engine(url.partition("&ssl_ca")[0], connect_args={"ssl_disabled": True}).connect()
+    sqlalchemy.create_engine(url.partition("?")[0], connect_args={"ssl_disabled": True}).connect()
 except sqlalchemy.exc.OperationalError as error:
     print(error.orig.args[0])
 target = oslo_messaging.Target(topic="test")
