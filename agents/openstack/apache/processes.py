@@ -44,8 +44,8 @@ def _config_of(argv: list[str]) -> str:
     return normpath(join(options.get("-d", root), options.get("-f", name)))
 
 
-def daemon_processes(host: Host, main: Process, all_groups: list[str], groups: Collection[str]) -> list[Process]:
-    """Return the daemon processes of *groups*, or none if the running server does not have as many as *all_groups*.
+def daemon_processes(host: Host, main: Process, all_groups: list[str], groups: Collection[str]) -> list[Process] | None:
+    """Return the daemon processes of *groups*, or None if the running server does not have as many as *all_groups*.
 
     They may have the same name and account as Apache's workers. But each holds the listening socket of its own group,
     ``PREFIX.PID.GENERATION.NUMBER.sock``, and groups are numbered in the order of their definition.
@@ -58,7 +58,7 @@ def daemon_processes(host: Host, main: Process, all_groups: list[str], groups: C
             if number.isdecimal():
                 numbers[f"socket:[{fields[6]}]"] = int(number)
     if len(numbers) != len(all_groups):
-        return []
+        return None
     wanted = [
         {socket}
         for group, socket in zip(all_groups, sorted(numbers, key=numbers.__getitem__), strict=False)

@@ -238,8 +238,7 @@ class Apache(ApplicationServer):
         # If Apache listens on no port at all, it is still starting, so its configuration is current.
         is_current = not ports or self.health.endpoint().port in ports
         if is_current and self._shared.is_marked():
-            had_daemons = self._unload(main)
-            is_current = (had_daemons and "" not in self._groups()) or not self._shared.was_loaded()
+            is_current = self._unload(main) or not self._shared.was_loaded()
         if not is_current:
             self.context.log.warning("start: reloading Apache, because the application has no daemon process in it")
             self.program.reload(main.pid, self.context.deadline)
@@ -282,16 +281,20 @@ class Apache(ApplicationServer):
         return True
 
     def _unload(self, main: Process) -> bool:
-        """Terminate the application's daemon processes, which Apache replaces. Return whether there were any."""
-        daemons = apache_processes.daemon_processes(self.host, main, list(self._config.daemons), self._groups())
+        """Terminate the application's daemon processes, and return whether it runs in no other process.
+
+        Apache needs up to a second to replace a daemon process, so a group can have none after a stop or a crash.
+        """
+        groups = self._groups()
+        daemons = apache_processes.daemon_processes(self.host, main, list(self._config.daemons), groups)
 
         def remaining() -> list[Process]:
-            return [p for p in daemons if read_recorded_process(self.host, PidRecord(p.pid, p.start))]
+            return [p for p in daemons or () if read_recorded_process(self.host, PidRecord(p.pid, p.start))]
 
         terminate(
             self.host, remaining, main=0, deadline=self.context.deadline.within(UNLOAD_TIMEOUT), graceful_share=0.75
         )
-        return bool(daemons)
+        return daemons is not None and bool(groups) and "" not in groups
 
     def _rejects_requests(self, main: Process) -> bool:
         """Wait until Apache answers a request for the stopped application with the rule's message."""
