@@ -126,15 +126,17 @@ class LostNodeHandler:
         if gone := self.members - members:
             cib = ElementTree.fromstring(self._cluster.query())
             names = {number: name for number in gone for name in node_names(cib, [number])}
+            unclean = [node for node in unclean_nodes(cib, gone) if node in self._peers and self._is_managed(cib, node)]
+            lost = {number: name for number, name in names.items() if name in unclean}
+            # The withdrawal of an absent node ends, so a dead node would get clients unless it already counts as lost.
+            self._set_lost(self._lost | lost)
             self._set_absent(self._absent | names)
             is_first = self._cluster.known_node in node_names(cib, sorted(members)[:1])
             aliases.notify_of_loss(self._cluster, cib, names.values(), 0.0 if is_first else ALIAS_BACKUP_DELAY)
-            lost = [node for node in unclean_nodes(cib, gone) if node in self._peers and self._is_managed(cib, node)]
-            self._disconnect({number: name for number, name in names.items() if name in lost}, members)
+            self._disconnect(lost, members)
         self.members = members
 
     def _disconnect(self, lost: dict[int, str], members: frozenset[int]) -> None:
-        self._set_lost(self._lost | lost)
         addresses = {number: self._addresses(node) for number, node in lost.items()}
         until = time.monotonic() + LOST_NODE_BLOCK
         for number in lost:

@@ -100,6 +100,19 @@ def test_proxy_avoids_a_lost_node_only_while_the_majority_misses_it(last: Member
     LostNodeHandler(PEERS, (), cluster, log, avoid=avoided.append).follow(memberships())
 
 
+def test_a_dead_node_counts_as_lost_before_its_absence_ends_its_withdrawal() -> None:
+    calls = []
+    LostNodeHandler(
+        PEERS,
+        (),
+        FakeCluster(cib_with_state(LOST)),
+        RecordingLog(),
+        avoid=lambda nodes: calls.append(("lost", nodes)),
+        on_absence=lambda nodes: calls.append(("absent", nodes)),
+    ).follow((view(1, 2, 3), view(1, 3)))
+    assert [kind for kind, nodes in calls if nodes == ["n2"]] == ["lost", "absent"]
+
+
 def test_connections_are_closed_only_after_all_sentinels_have_blocked_the_node() -> None:
     cluster = FakeCluster(cib_with_state(LOST))
     log = RecordingLog()
