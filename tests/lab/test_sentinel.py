@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -263,8 +264,10 @@ def test_connections_to_a_lost_node_are_aborted(ready: Lab) -> None:
             waited = time.monotonic() - started_at
     assert output.out == "b'!'\n"
     assert "ConnectionAbortedError" in output.err
-    # Corosync alone takes 3.6 s.
-    assert waited < 10
+    timeouts = ready.exec(other, ["corosync-cmapctl", "runtime.config.totem"]).out
+    # Corosync drops the node after these two timeouts.
+    token, consensus = (int(re.search(rf"\.{name} .*= (\d+)", timeouts)[1]) for name in ("token", "consensus"))
+    assert waited < (token + consensus) / 1000 + 3
 
 
 def test_bridge_partition_does_not_pause_surviving_brokers(ready: Lab) -> None:
