@@ -61,7 +61,7 @@ class Secrets:
         public = (
             name
             for name in self.files
-            if name.startswith((NODE_IDS, GENERATION, BROKER_VERSION, MACHINE_SIZES))
+            if name.startswith((NODE_IDS, GENERATION, BROKER_VERSION, MACHINE_SIZES, output.FORMAT_FILE))
             or name.endswith(("ca.pem", ".crt"))
         )
         secret_values = []

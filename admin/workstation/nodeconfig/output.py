@@ -26,7 +26,7 @@ PLAY = "hypervisors.yaml"
 FORMAT = 1
 """The version of the site directory. Increase it if an earlier release would misread a file."""
 
-_FORMAT_FILE = ".format"
+FORMAT_FILE = ".format"
 """The file that records FORMAT. It is stored among the secrets, so that every copy and backup of them includes it.
 
 A site directory of version 0.4.0 lacks this file.
@@ -68,7 +68,7 @@ def render_to(topology: Topology, directory: Path, *, offline: bool = False) -> 
                 _write_nodes(staging / "new", rendered)
                 if HYPERVISORS in rendered.files or topology.compute.settings:
                     _write_play(staging / "new", topology)
-                for name, value in ({_IGNORE: _IGNORE_ALL, _FORMAT_FILE: b"%d\n" % FORMAT} | secrets.generated).items():
+                for name, value in ({_IGNORE: _IGNORE_ALL, FORMAT_FILE: b"%d\n" % FORMAT} | secrets.generated).items():
                     if name not in existing:
                         _add_secret(store / name, value, undo)
                     elif name in secrets.generated:
@@ -93,7 +93,7 @@ def replace_secrets(directory: Path, values: Mapping[str, bytes]) -> None:
     staging = directory / ".new-secrets"
     existing = read_secrets(store)
     changed = [name for name, value in values.items() if existing.get(name) != value]
-    removed = existing.keys() - values.keys() - {_FORMAT_FILE}
+    removed = existing.keys() - values.keys() - {FORMAT_FILE}
     if staging.exists():
         shutil.rmtree(staging)
     with ExitStack() as undo:
@@ -141,7 +141,7 @@ def read_secrets(store: Path) -> dict[str, bytes]:
 
     Raises OSError, or Problem if a later release has written the site. Every use of a site begins with this function.
     """
-    _require_known_format(store / _FORMAT_FILE)
+    _require_known_format(store / FORMAT_FILE)
     entries = list(store.iterdir()) if store.exists() else []
     paths = [path for entry in entries for path in (entry.iterdir() if entry.is_dir() else [entry])]
     return {str(path.relative_to(store)): path.read_bytes() for path in paths if path.is_file()}
