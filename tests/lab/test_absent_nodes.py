@@ -76,10 +76,15 @@ def await_database(lab: Lab, nodes: tuple[str, ...], password: str, timeout: flo
             time.sleep(0.5)
 
 
+def broker_problem(lab: Lab, node: str) -> str:
+    """Return why the broker on *node* does not answer a client, or ""."""
+    return service("rabbitmq").connection_problem(lab.address(node), ca_file=lab.ca_file)
+
+
 def await_brokers(lab: Lab, nodes: tuple[str, ...], timeout: float) -> float:
     """Wait until the brokers on *nodes* accept clients, and return the elapsed seconds."""
     started_at = time.monotonic()
-    while missing := [node for node in nodes if service("rabbitmq").connection_problem(lab.address(node))]:
+    while missing := [node for node in nodes if broker_problem(lab, node)]:
         if time.monotonic() - started_at > timeout:
             pytest.fail(f"the brokers of {', '.join(missing)} are not back after {timeout:.0f} s")
         time.sleep(0.5)
@@ -114,7 +119,7 @@ def confirm_start_of_brokers(lab: Lab) -> None:
     declined = lab.exec("n1", ["quorate-recover", "rabbitmq"], stdin="no\n", check=False)
     assert declined.rc == 1
     assert f"can remove {ABSENT} from their cluster" in declined.out
-    assert all(service("rabbitmq").connection_problem(lab.address(node)) for node in SURVIVORS)
+    assert all(broker_problem(lab, node) for node in SURVIVORS)
     print(lab.exec("n1", ["quorate-recover", "rabbitmq"], stdin="yes\n", timeout=660).out)
 
 

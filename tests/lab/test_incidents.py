@@ -65,9 +65,11 @@ def usable(report: Report, resource: str) -> set[str]:
     return {node for node, row in rows(report, resource).items() if row.verdict is Verdict.OK}
 
 
-def await_status(lab: Lab, condition: Callable[[Report], object], timeout: float = 120) -> Report:
+def await_status(
+    lab: Lab, condition: Callable[[Report], object], timeout: float = 120, evidence: Evidence = Evidence.RECENT
+) -> Report:
     began = time.monotonic()
-    while not condition(report := collect_status(lab.remote)):
+    while not condition(report := collect_status(lab.remote, evidence=evidence)):
         assert time.monotonic() - began < timeout, report.as_text() + lab.diagnostics()
         time.sleep(2)
     print(f"after {time.monotonic() - began:.0f} s: {report.as_text()}")
@@ -162,7 +164,8 @@ def test_isolated_broker_confirms_nothing_on_a_new_channel(lab: Lab) -> None:
             amqp = queues.channel(lab, "n1", heartbeat=0)
             amqp.confirm_delivery()
             amqp.basic_publish("", "isolated", b"", pika.BasicProperties(delivery_mode=2))
-        except pika.exceptions.AMQPError:
+        # pika passes on the OSError of a TLS handshake that the broker's exit interrupts.
+        except (pika.exceptions.AMQPError, OSError):
             return False
         return True
 
@@ -216,7 +219,8 @@ def recovery_time(lab: Lab, name: str, node: str) -> float:
     """Kill the service, and return the seconds until it answers again."""
     crash(lab, name, node)
     began = time.monotonic()
-    wait_until(f"{name} answers", lambda: not service(name).connection_problem(lab.address(node)), 90)
+    address = lab.address(node)
+    wait_until(f"{name} answers", lambda: not service(name).connection_problem(address, ca_file=lab.ca_file), 90)
     return time.monotonic() - began
 
 
@@ -255,7 +259,8 @@ def test_instance_that_alone_fails_its_clients_loses_its_traffic(lab: Lab, fault
 
     with incident(lab, fault):
         # The kill also removes the DNS record, so first wait for the verdict on the restarted instance.
-        await_status(lab, is_restarted_and_withdrawn, 90)
+        # Only the full status sends a request to an API.
+        await_status(lab, is_restarted_and_withdrawn, 90, Evidence.FULL)
         wait_until("it loses its traffic", lambda: is_withdrawn(lab, fault.service), 30)
         before = pid()
         await_status(lab, lambda report: usable(report, fault.service) == {"n1", "n3"}, 60)
