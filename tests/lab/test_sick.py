@@ -22,7 +22,7 @@ from quorate.lab.chaos.sick import SICK
 from quorate.lab.cluster import health
 from quorate.lab.docker import engine
 from quorate.lab.docker.lab import Lab, open_lab
-from quorate.lab.docker.restore import LabRestorer
+from quorate.lab.docker.restore import LabRestorer, forget_penalties
 from quorate.lab.faults.operations import await_state
 from quorate.lab.guard.switch import DropPackets, PullCable
 from quorate.lab.workloads.rpc import Rpc
@@ -56,6 +56,8 @@ def lab() -> Lab:
     """The running lab, after it has recovered from the previous test."""
     opened = open_lab(NAME, engine.connect())
     assert opened.layout.further_networks, "run: quorate lab up --topology lab/topologies/vip.yaml"
+    # Each cut-off doubles the next ban, which would soon last longer than this wait.
+    forget_penalties(opened)
     opened.wait_healthy(400)
     health.wait_serving(opened)
     return opened
