@@ -25,6 +25,7 @@ REASONS = {
     DRAINING: "Broker is drained for maintenance. To end that, run: rabbitmq-upgrade revive",
     STOPPED: "Broker application is stopped, as by rabbitmqctl stop_app. To start it, run: rabbitmqctl start_app",
 }
+RESTORING_REPLICAS = "Broker has rejoined, and is still restoring its queue replicas"
 # The fraction of the action's remaining time for asking the broker.
 QUERY_SHARE = 0.4
 
@@ -52,7 +53,7 @@ def judge_boot(broker: Broker) -> OcfError | None:
             return None
     if (elapsed := broker.host.clock.time() - since) > BACKGROUND_BOOT_TIMEOUT:
         return OcfError(ERR_GENERIC, f"Broker has not finished its boot {elapsed:.0f} s after its start: check its log")
-    return Joining("Broker has rejoined, and is still restoring its queue replicas")
+    return Joining(RESTORING_REPLICAS)
 
 
 def judge_failure(broker: Broker, store: StateStore, error: OcfError) -> OcfError:

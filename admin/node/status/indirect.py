@@ -11,12 +11,16 @@ from xml.etree.ElementTree import Element
 
 from quorate.agents.common.recovery import Condition, read_reports
 from quorate.agents.common.state import StateStore, parse_integer
+from quorate.agents.galera.monitor import TRANSFER_IN_PROGRESS
+from quorate.agents.rabbitmq.monitor import RESTORING_REPLICAS
 from quorate.lib.ocf.agent import Agent
 from quorate.lib.rc import WARNINGS
 from quorate.lib.redact import redact
 
 _RUNNING = "run"
 _JOINING = ("join", "sync", "transfer")
+_JOINING_REASONS = (TRANSFER_IN_PROGRESS, RESTORING_REPLICAS)
+"""The exit reasons of a monitor whose instance is still copying data from its peers."""
 _PENDING = "-1"
 """The ``op-status`` of an operation that has no result yet."""
 _LONGEST_INTERVAL = 60_000
@@ -62,9 +66,11 @@ def degraded_monitors(cib: Element) -> Iterator[Symptom]:
         for history in state.iter("lrm_resource"):
             for entry in history:
                 if _is_degraded(entry) and not any(_supersedes(other, entry) for other in history):
-                    problem = f"Its last monitor was degraded: {redact(entry.get('exit-reason', 'no reason given'))}"
+                    reason = entry.get("exit-reason", "no reason given")
+                    problem = f"Its last monitor was degraded: {redact(reason)}"
                     resource = history.get("id", "").partition(":")[0]
-                    yield Symptom(resource, state.get("uname", ""), problem, degraded=True)
+                    node = state.get("uname", "")
+                    yield Symptom(resource, node, problem, joining=reason in _JOINING_REASONS, degraded=True)
 
 
 def _number(entry: Element, name: str) -> int:

@@ -26,6 +26,8 @@ from quorate.agents import registry
 from quorate.agents.capacity import Kind
 from quorate.agents.common import recovery
 from quorate.agents.common.recovery import Condition, DataState
+from quorate.agents.galera.monitor import TRANSFER_IN_PROGRESS
+from quorate.agents.rabbitmq.monitor import RESTORING_REPLICAS
 from quorate.cli.main import quorate_command
 from quorate.lib.cluster.remote import LocalRemote, TimedOut
 from quorate.lib.cluster.ssh import LoginFailed, SshRemote
@@ -443,6 +445,19 @@ def test_monitor_explains_why_the_sentinel_finds_an_instance_not_ready(monitor: 
     readiness = {**READY, "n1": {"db": Readiness("not ready", "No answer")}}
     observed = Observation("n1", crm_mon(), {"db": LATE}, symptoms=[Symptom("db", "n1", monitor)], readiness=readiness)
     assert problems(build_report([observed])) == [("n1", cause)]
+
+
+@pytest.mark.parametrize(
+    ("reason", "code"),
+    [(RESTORING_REPLICAS, Code.JOINING), (TRANSFER_IN_PROGRESS, Code.JOINING), ("Disk alarm", Code.NOT_READY)],
+)
+def test_the_monitor_shows_whether_an_instance_that_is_not_ready_only_needs_time(reason: str, code: Code) -> None:
+    cib = ElementTree.fromstring(f"""<cib><status><node_state uname="n1"><lrm_resource id="db">
+        <lrm_rsc_op interval="10000" rc-code="190" exit-reason="{reason}"/>
+        </lrm_resource></node_state></status></cib>""")
+    readiness = {**READY, "n1": {"db": Readiness("not ready", "No answer")}}
+    observed = Observation("n1", crm_mon(), {"db": LATE}, symptoms=list(degraded_monitors(cib)), readiness=readiness)
+    assert [(row.node, row.code) for row in build_report([observed]).problems] == [("n1", code)]
 
 
 def slow_monitors(readiness: Readiness) -> Report:
