@@ -63,10 +63,10 @@ def test_suspended_service_resumes_after_healing(maintenance: Lab) -> None:
         stopped = lab.exec(node, ["ps", "-o", "stat=", "-C", "apache2"]).out.split()
         assert stopped
         assert all(state.startswith("T") for state in stopped)
-        assert "timed out" in dashboard.connection_problem(lab.address(node), 1.0)
+        assert "timed out" in dashboard.connection_problem(lab.address(node), 1.0, lab.ca_file)
         before = {pid for pid, _ in processes.find(lab, node)}
     assert {pid for pid, _ in processes.find(lab, node)} & before, "the service was restarted"
-    assert dashboard.connection_problem(lab.address(node)) == ""
+    assert dashboard.connection_problem(lab.address(node), ca_file=lab.ca_file) == ""
     assert_healed(lab)
 
 
