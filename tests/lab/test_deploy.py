@@ -19,6 +19,7 @@ import pytest
 
 from quorate.agents.common.sql_readiness import TABLE as READINESS_TABLE
 from quorate.lab import paths
+from quorate.lab.docker.restore import wait_for_closed_decisions
 from tests.support.browser import check_horizon
 from tests.support.clients import ApiClient, QueueClient, SqlClient, under_load
 from tests.support.lab.deployments import SHARED_HOST, SMALL, THREE, assert_clean
@@ -111,7 +112,7 @@ class TestFirstDeployment:
         assert "n2 has data of its own in /var/lib/mysql/shop" in machines.run("deploy", "--yes", rc=2)
         sql(machines, "n2", "DROP DATABASE shop")
         machines.describe(guide_topology().replace(f"{NETWORK}10/24", "192.0.2.10/24"))
-        assert "no node is on the subnet of 192.0.2.10" in machines.run("deploy", "--yes", rc=2)
+        assert "n1 is not on the subnet of 192.0.2.10" in machines.run("deploy", "--yes", rc=2)
         machines.describe(guide_topology().replace(f"{NETWORK}10/24", f"{NETWORK}1/24"))
         assert f"{NETWORK}1 is in use by the host" in machines.run("deploy", "--yes", rc=2)
         machines.describe(guide_topology())
@@ -224,10 +225,23 @@ class TestRepairs(DeployedCloud):
 
     def test_a_failed_start_is_retried_but_a_sick_member_stays_out(self, machines: Machines) -> None:
         lab = machines.lab
-        # The lock holds up all commits until the sentinels cut the member off, which ends the session.
-        lock = f"LOCK TABLES {READINESS_TABLE} READ; DO SLEEP(120)"
-        assert lab.exec("n3", ["mariadb", "-e", lock], timeout=150, check=False).rc
-        wait_for_exit_reason(lab, "Stopped as sick")
+
+        def cut_off() -> None:
+            # The lock holds up all commits until the sentinels cut the member off, which ends the session.
+            lock = f"LOCK TABLES {READINESS_TABLE} READ; DO SLEEP(120)"
+            assert lab.exec("n3", ["mariadb", "-e", lock], timeout=150, check=False).rc
+            wait_for_exit_reason(lab, "Stopped as sick")
+
+        def end_ban() -> None:
+            lab.exec("n1", ["quorate-recover", "galera", "--cleanup"], timeout=330)
+
+        # A first ban would end during the deployment, after 60 s. Three relapses double it to 480 s.
+        cut_off()
+        for _ in range(3):
+            end_ban()
+            lab.wait_healthy(300)
+            assert wait_for_closed_decisions(lab, 300)
+            cut_off()
         lab.exec("n1", ["systemctl", "mask", "--now", "nova-api"])
         wait_until("a start fails", lambda: any("nova-api_start" in str(failure) for failure in lab.health().failures))
         lab.exec("n1", ["systemctl", "unmask", "nova-api"])
@@ -238,7 +252,7 @@ class TestRepairs(DeployedCloud):
         assert pids(machines, "nova-api")["n1"] != "0\n"
         assert pids(machines, "mariadb")["n3"] == "0\n"
 
-        lab.exec("n1", ["quorate-recover", "galera", "--cleanup"], timeout=330)
+        end_ban()
         machines.deploy(guide_topology())
         assert_clean(machines)
 
