@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import random
+import ssl
 import statistics
 import tarfile
 import time
@@ -12,6 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
+import pymysql
 import pytest
 
 from quorate.admin.workstation.cluster import Cluster
@@ -46,7 +48,7 @@ from quorate.lab.workloads.sql import ROLLED_BACK, make_database
 from quorate.lib.errors import Failed
 from tests.bench import commit_latency
 from tests.support import schemas
-from tests.support.lab import certificates, commits, downtime, migrations, sentinels
+from tests.support.lab import commits, downtime, migrations, sentinels
 from tests.support.lab.agent_actions import assert_monitor_detects_sigstop, assert_ocf_tester_passes, maintenance_mode
 from tests.support.lab.backups import ARCHIVE, CONSENT, operating, remove_kept_data
 from tests.support.lab.damage import advised_rebuild, assert_rejoins
@@ -54,7 +56,7 @@ from tests.support.lab.outcomes import assert_valid
 from tests.support.lab.recovery import recover, wait_for_exit_reason, wait_until
 from tests.support.lab.sandbox import open_sandbox
 from tests.support.lab.shortages import assert_ndb_warns_before_a_write_fails
-from tests.support.lab.tables import prepare_database
+from tests.support.lab.tables import DATABASE, prepare_database
 
 pytestmark = pytest.mark.stage("ndb")
 
@@ -383,24 +385,16 @@ def test_only_system_root_can_log_in_as_database_root(cluster: Lab) -> None:
     assert "Access denied" in refused.err
 
 
-# The procedure from docs/guides/ndb.md.
-INSTALL_CERTIFICATES = f"""\
-set -eu
-cd /var/lib/mysql-cluster/sql
-for name in ca.pem:ca.pem node.pem:server-cert.pem node.key:server-key.pem; do
-  install --owner=mysql --group=mysql --mode=400 "{certificates.TLS_DIR}/${{name%:*}}" "${{name#*:}}"
-done
-mariadb --execute 'ALTER INSTANCE RELOAD TLS'
-"""
-
-
 @pytest.mark.timeout(900)
-def test_sql_clients_can_verify_server_certificates(cluster: Lab, tmp_path: Path) -> None:
+def test_sql_clients_can_verify_server_certificates(cluster: Lab) -> None:
     password = prepare_database(cluster)
-    certificates.issue(cluster)
+    tls = ssl.create_default_context(cafile=cluster.ca_file)
     for node in cluster.nodes:
-        cluster.exec(node, ["sh", "-c", INSTALL_CERTIFICATES])
-    certificates.assert_client_verifies_servers(cluster, password, tmp_path)
+        with pymysql.connect(host=cluster.address(node), user=DATABASE, password=password, ssl=tls) as connection:
+            cursor = connection.cursor()
+            cursor.execute("SHOW STATUS LIKE 'Ssl_cipher'")
+            ((_, cipher),) = cursor.fetchall()
+            assert cipher
 
 
 @pytest.mark.timeout(900)
