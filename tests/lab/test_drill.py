@@ -152,6 +152,11 @@ class TestFloatingAddress:
             stack.enter_context(ssh_workstation(lab, directory))
             yield Workstation(lab, directory)
 
+    @pytest.fixture(autouse=True)
+    def without_earlier_bans(self, workstation: Workstation) -> None:
+        """Each cut-off doubles the next ban, and a drill does not clear the sentinels' history."""
+        forget_penalties(workstation.lab)
+
     def test_verdict_names_planted_mistakes(self, workstation: Workstation) -> None:
         """No service is restarted, so none reads the planted file."""
         lab = workstation.lab
@@ -265,7 +270,6 @@ class TestFloatingAddress:
         assert [entry.lost for entry in entries] == [0, 0]
         assert [lab.exec(node, ["sh", "-c", alarms]).out for node in lab.nodes] == before
         assert nodes_where(lab, "ls /run/chaos.lock || ls /run/quorate-drill/*") == []
-        forget_penalties(lab)
 
     def test_a_fence_device_that_cannot_switch_is_named(self, workstation: Workstation) -> None:
         lab = workstation.lab

@@ -11,10 +11,10 @@ import pytest
 from quorate.lab import layout, paths
 from quorate.lab.chaos import runner, scenarios
 from quorate.lab.chaos.scenario import adapt_to_topology
-from quorate.lab.cluster import health
 from quorate.lab.docker import bringup, engine
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lib.version import version_tuple
+from tests.support.lab import sentinels
 from tests.support.lab.outcomes import assert_valid
 
 pytestmark = [pytest.mark.stage("khepri"), pytest.mark.timeout(1800)]
@@ -52,7 +52,7 @@ def test_the_brokers_use_khepri(brokers: Lab) -> None:
 def test_no_confirmed_message_is_lost(brokers: Lab, tmp_path: Path, name: str) -> None:
     (scenario,) = (adapt_to_topology(each, brokers.topology) for each in scenarios.SCENARIOS if each.name == name)
     assert "queue-quorum" in scenario.workloads
-    health.wait_serving(brokers, 400)
+    sentinels.await_recovery(brokers, 400)
     brokers.cleanup()
     outcome = runner.run(scenario, brokers, tmp_path / "run", seed=1)
     print(*(f"{each.checker}: {each.message}" for each in outcome.verdicts), sep="\n")

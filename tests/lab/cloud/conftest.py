@@ -11,11 +11,12 @@ import pytest
 from quorate.admin.workstation.cluster import File
 from quorate.cib.topology.tls import CA_FILE
 from quorate.lab import layout, paths
-from quorate.lab.cluster import cloud, health
+from quorate.lab.cluster import cloud
 from quorate.lab.docker import archive, bringup, engine
 from quorate.lab.docker.lab import Lab, open_lab
 from quorate.lab.images import layers
 from quorate.lab.images.layers import IMAGE_LABEL
+from tests.support.lab import sentinels
 from tests.support.lab.environment import NAME, SUBNET
 from tests.support.lab.release import RELEASE
 from tests.support.lab.sandbox import Sandbox
@@ -34,7 +35,7 @@ def shared_cloud() -> Lab:
 @pytest.fixture
 def lab(shared_cloud: Lab) -> Lab:
     """The lab, after it has recovered from the previous test."""
-    health.wait_serving(shared_cloud, 400)
+    sentinels.await_recovery(shared_cloud, 400)
     return shared_cloud
 
 
