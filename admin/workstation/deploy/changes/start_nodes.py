@@ -76,7 +76,7 @@ def retry_failed_starts(context: Context) -> Iterator[Step]:
         yield Step(
             "Retry any start that has failed before this run",
             pacemaker.clean_up,
-            details=["A member that was stopped twice as sick stays out while the others run."],
+            details=["A member that the sentinels have banned stays out until its ban ends."],
             is_done=lambda: not starts_to_retry(pacemaker.status()),
             undo=nothing_to_undo,
         )
