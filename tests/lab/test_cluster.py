@@ -241,6 +241,8 @@ def test_status_is_unhealthy_if_only_clients_see_the_failure(lab: Lab) -> None:
     rule = ["INPUT", "!", "-i", "lo", "-p", "tcp", "--dport", "8774", "-j", "REJECT"]
     lab.exec("n2", ["iptables", "-I", *rule])
     try:
+        # The status reads the results of the sentinels, which have five seconds for any fault.
+        time.sleep(5)
         result = status(lab)
         assert lab.health_problems() == ()
     finally:

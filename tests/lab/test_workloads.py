@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import re
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from pathlib import Path
 
@@ -20,7 +20,7 @@ from quorate.lab.cluster.clients import Endpoint
 from quorate.lab.docker import state
 from quorate.lab.docker.lab import Lab
 from quorate.lab.history import FAULT, HARNESS_ERROR, OK, HistoryLog, read_history
-from quorate.lab.workloads.base import LoadProfile, Workload
+from quorate.lab.workloads.base import Hosted, LoadProfile, Workload
 from tests.support.lab.release import HAS_MIRRORS
 
 pytestmark = [pytest.mark.stage("harness"), pytest.mark.usefixtures("exclusive"), pytest.mark.usefixtures("polling")]
@@ -37,7 +37,9 @@ def exclusive(lab: Lab) -> Iterator[None]:
         yield
 
 
-def endpoints(lab: Lab) -> list[Endpoint]:
+def endpoints(lab: Lab, load: Workload, hosts: ExitStack) -> Sequence[Endpoint]:
+    if isinstance(load, Hosted):
+        return hosts.enter_context(load.hosts(lab))
     return [Endpoint.of(lab, node) for node in lab.nodes]
 
 
@@ -54,8 +56,8 @@ def test_every_workload_succeeds_on_a_healthy_cluster(lab: Lab, tmp_path: Path) 
     for load in loads:
         load.prepare(lab)
     path = tmp_path / "history.jsonl"
-    with HistoryLog(path, {"workloads": NAMES, "nodes": list(lab.nodes)}) as log:
-        recorders = [Recorder(log, load, endpoints(lab), profile(load)) for load in loads]
+    with HistoryLog(path, {"workloads": NAMES, "nodes": list(lab.nodes)}) as log, ExitStack() as hosts:
+        recorders = [Recorder(log, load, endpoints(lab, load, hosts), profile(load)) for load in loads]
         for recorder in recorders:
             recorder.start()
         time.sleep(15)
@@ -99,7 +101,8 @@ def frozen(lab: Lab, node: str) -> Iterator[None]:
 def test_operations_on_hung_services_end_at_their_timeout(maintenance: Lab, tmp_path: Path) -> None:
     """Covers established connections, and new ones that are accepted but get no response."""
     lab = maintenance
-    loads = [workloads.make(name) for name in NAMES]
+    # The clients on other machines cannot be directed to one node.
+    loads = [load for name in NAMES if not isinstance(load := workloads.make(name), Hosted)]
     for load in loads:
         load.prepare(lab)
     node = lab.nodes[1]
