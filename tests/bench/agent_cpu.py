@@ -12,6 +12,7 @@ from dataclasses import dataclass
 
 from quorate.admin.workstation.progress import Progress
 from quorate.agents.registry import AGENTS
+from quorate.cib.topology.tls import CA_FILE
 from quorate.lab.cluster.under_test import ClusterUnderTest
 from quorate.lib.errors import Failed
 from quorate.lib.scripts import read_script
@@ -137,7 +138,8 @@ def _heartbeat_invocations(lab: ClusterUnderTest) -> Iterator[_Invocation]:
         "pid": "/run/mysqld/mysqld.pid",
         "socket": "/run/mysqld/mysqld.sock",
     }
-    apache = {"configfile": "/etc/apache2/apache2.conf", "statusurl": "http://127.0.0.1/horizon/auth/login/"}
+    scheme = "https" if lab.ca_file else "http"
+    apache = {"configfile": "/etc/apache2/apache2.conf", "statusurl": f"{scheme}://127.0.0.1/horizon/auth/login/"}
     clones = lab.clones()
     for clone, agent, parameters, expected_rc in (
         ("rabbitmq-clone", "rabbitmq-cluster", {}, 0),
@@ -145,5 +147,5 @@ def _heartbeat_invocations(lab: ClusterUnderTest) -> Iterator[_Invocation]:
         ("dashboard-clone", "apache", apache, 0),
     ):
         if clone in clones:
-            env = _monitor_environment(lab, agent, parameters)
+            env = _monitor_environment(lab, agent, parameters) | {"CURL_CA_BUNDLE": CA_FILE}
             yield _Invocation(f"heartbeat/{agent}", "monitor", env, expected_rc=expected_rc, runs=HEARTBEAT_RUNS)
