@@ -50,13 +50,18 @@ def profile(load: Workload) -> LoadProfile:
     )
 
 
-def test_every_workload_succeeds_on_a_healthy_cluster(lab: Lab, tmp_path: Path) -> None:
-    """Every operation type succeeds, the final reads finish, and the checkers find no violation."""
-    loads = [workloads.make(name) for name in NAMES]
+@pytest.mark.parametrize("service", sorted({workloads.make(name).service for name in NAMES}))
+def test_every_workload_succeeds_on_a_healthy_cluster(lab: Lab, tmp_path: Path, service: str) -> None:
+    """Every operation type succeeds, the final reads finish, and the checkers find no violation.
+
+    The workloads of all services together would saturate two slow cores.
+    """
+    loads = [load for name in NAMES if (load := workloads.make(name)).service == service]
     for load in loads:
         load.prepare(lab)
     path = tmp_path / "history.jsonl"
-    with HistoryLog(path, {"workloads": NAMES, "nodes": list(lab.nodes)}) as log, ExitStack() as hosts:
+    header = {"workloads": [load.name for load in loads], "nodes": list(lab.nodes)}
+    with HistoryLog(path, header) as log, ExitStack() as hosts:
         recorders = [Recorder(log, load, endpoints(lab, load, hosts), profile(load)) for load in loads]
         for recorder in recorders:
             recorder.start()
