@@ -211,8 +211,9 @@ def test_different_fernet_keys(lab: Lab) -> None:
 
 def test_too_many_connections(lab: Lab) -> None:
     with incident(lab, incidents.TOO_MANY_CONNECTIONS):
-        report = await_status(lab, lambda report: "1040" in rows(report, "galera")["n3"].cause, 30)
-        assert rows(report, "galera")["n3"].answers
+        await_status(lab, lambda report: "1040" in rows(report, "galera")["n3"].cause, 30)
+        # The default status does not wait for a live check.
+        assert rows(collect_status(lab.remote, evidence=Evidence.FULL), "galera")["n3"].answers
 
 
 def recovery_time(lab: Lab, name: str, node: str) -> float:
