@@ -21,6 +21,7 @@ _RUNNING = "run"
 _JOINING = ("join", "sync", "transfer")
 _JOINING_REASONS = (TRANSFER_IN_PROGRESS, RESTORING_REPLICAS)
 """The exit reasons of a monitor whose instance is still copying data from its peers."""
+_DEGRADED = "Its last monitor was degraded: "
 _PENDING = "-1"
 """The ``op-status`` of an operation that has no result yet."""
 _LONGEST_INTERVAL = 60_000
@@ -41,6 +42,11 @@ class Symptom:
     joining: bool = False
     diverged: bool = False
     degraded: bool = False
+
+    def repeats(self, reason: str) -> bool:
+        """Return whether this is a degraded monitor with the exit *reason*. Either text may have been truncated."""
+        own = self.problem.removeprefix(_DEGRADED)
+        return self.degraded and bool(own and reason) and (reason.startswith(own) or own.startswith(reason))
 
 
 def published_symptoms(agent: Agent) -> Iterator[Symptom]:
@@ -67,7 +73,7 @@ def degraded_monitors(cib: Element) -> Iterator[Symptom]:
             for entry in history:
                 if _is_degraded(entry) and not any(_supersedes(other, entry) for other in history):
                     reason = entry.get("exit-reason", "no reason given")
-                    problem = f"Its last monitor was degraded: {redact(reason)}"
+                    problem = _DEGRADED + redact(reason)
                     resource = history.get("id", "").partition(":")[0]
                     node = state.get("uname", "")
                     yield Symptom(resource, node, problem, joining=reason in _JOINING_REASONS, degraded=True)

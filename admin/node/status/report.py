@@ -25,7 +25,7 @@ from quorate.agents import registry
 from quorate.agents.common.membership import Membership, separated
 from quorate.agents.common.rebuild import rebuild_command
 from quorate.agents.common.recovery import COMMAND as RECOVER
-from quorate.agents.sentinel.decide.reports import NOT_READY, READY
+from quorate.agents.sentinel.decide.reports import NOT_READY, READY, UNKNOWN
 from quorate.lib.cluster import crm_mon, stranded
 from quorate.lib.cluster.crm_mon import ClusterStatus, Instance, NodeState
 from quorate.lib.cluster.status_codes import Code
@@ -424,6 +424,7 @@ def _active_rows(view: ClusterStatus, resource: str, observations: Mapping[str, 
         check = _check_of(observations, resource, node)
         if check and check.late:
             check = None
+        symptom = _symptoms(observations, resource).get(node)
         row = _active_row(view, instance, check)
         if row.code is Code.NOT_READY and observation and check is not observation.checks.get(resource):
             row = replace(row, code=Code.PORT_UNREACHABLE, advice=_CHECK_FIREWALL)
@@ -435,11 +436,11 @@ def _active_rows(view: ClusterStatus, resource: str, observations: Mapping[str, 
                 Verdict.WARNING, problem.code, problem.cause, problem.advice
             )
         elif row.verdict in (Verdict.OK, Verdict.UNKNOWN) and readiness and _is_out_of_service(readiness, check):
-            yield _not_ready(row, readiness, _symptoms(observations, resource).get(node))
+            yield _not_ready(row, readiness, symptom)
         elif not check and not row.verdict and (peers := _blocked_peers(observations, resource, node)):
             cause = f"Its port accepts no connection from {peers}"
             yield row.failing(Verdict.WARNING, Code.PORT_UNREACHABLE, cause, _ASK_THE_NODE)
-        elif not check and not row.verdict and (symptom := _symptoms(observations, resource).get(node)):
+        elif not check and not row.verdict and symptom and not _only_prevents_checks(symptom, readiness):
             yield from _with_symptom(row, symptom, readiness)
         elif check or row.verdict or not _daemon_class(instance):
             yield row
@@ -503,6 +504,14 @@ def _not_ready(row: Row, readiness: Readiness, symptom: Symptom | None) -> Row:
     if symptom and symptom.joining:
         return row.failing(Verdict.WARNING, Code.JOINING, cause, _WAIT_FOR_JOIN)
     return row.failing(Verdict.WARNING, Code.NOT_READY, cause, "correct the cause on {node}")
+
+
+def _only_prevents_checks(symptom: Symptom, readiness: Readiness | None) -> bool:
+    """Return whether *symptom* is the reason why the sentinel cannot check the instance, such as a refused login.
+
+    Clients have their own accounts, so that symptom does not show that their requests fail.
+    """
+    return readiness is not None and readiness.state == UNKNOWN and symptom.repeats(readiness.reason)
 
 
 def _with_symptom(row: Row, symptom: Symptom, readiness: Readiness | None) -> Iterator[Row]:

@@ -460,6 +460,20 @@ def test_the_monitor_shows_whether_an_instance_that_is_not_ready_only_needs_time
     assert [(row.node, row.code) for row in build_report([observed]).problems] == [("n1", code)]
 
 
+def test_a_refused_login_of_the_monitors_is_no_outage() -> None:
+    reason = "Monitor login refused: set parameter credentials_file; account root@localhost, error 1045: Access denied"
+    monitor = f'<lrm_rsc_op interval="10000" rc-code="190" exit-reason="{reason[:80]}"/>'
+    entry = f'<lrm_resource id="db">{monitor}</lrm_resource>'
+    states = "".join(f'<node_state uname="{node}">{entry}</node_state>' for node in NODES)
+    symptoms = list(degraded_monitors(ElementTree.fromstring(f"<cib><status>{states}</status></cib>")))
+    verdicts = {node: {"db": Readiness("unknown", reason)} for node in NODES}
+    observed = Observation("n1", crm_mon(), delegated=["db"], symptoms=symptoms, readiness=verdicts)
+    found = build_report([observed])
+    assert found.verdict == Verdict.UNKNOWN
+    assert found.unavailable == ()
+    assert {(row.code, row.cause) for row in found.problems} == {(Code.NOT_VERIFIED, reason)}
+
+
 def slow_monitors(readiness: Readiness) -> Report:
     """Judge an overloaded cluster, in which no live check has finished and every monitor is degraded."""
     symptoms = [Symptom("db", node, "The tool timed out", degraded=True) for node in NODES]
