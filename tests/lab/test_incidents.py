@@ -203,9 +203,10 @@ def test_deleted_fernet_keys(lab: Lab) -> None:
 
 def test_different_fernet_keys(lab: Lab) -> None:
     with incident(lab, incidents.DIFFERENT_KEYS):
-        assert usable(collect_status(lab.remote), "keystone") == {"n1", "n3"}
+        # Only the node's own check compares the keys, and the default status does not wait for a busy node.
+        assert usable(collect_status(lab.remote, evidence=Evidence.FULL), "keystone") == {"n1", "n3"}
         await_reason(lab, "n2", "keys", 150)
-        report = await_status(lab, lambda report: not rows(report, "keystone")["n2"].answers, 150)
+        report = await_status(lab, lambda report: rows(report, "keystone")["n2"].pacemaker != "Started", 150)
         assert usable(report, "keystone") == {"n1", "n3"}
 
 
