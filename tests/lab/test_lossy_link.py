@@ -30,7 +30,7 @@ def test_the_healthy_nodes_keep_their_quorum(lab: Lab, fault: str, tmp_path: Pat
     print_verdicts(outcome)
 
     for node in healthy:
-        log = lab.exec(node, ["journalctl", "--unit=corosync", f"--since=@{began}"]).out
+        log = lab.exec(node, ["journalctl", "--identifier=corosync", f"--since=@{began}"]).out
         assert "[QUORUM] Members" in log
         assert "non-primary component" not in log
     fencings = [event.detail["node"] for event in outcome.history.all(EVENT) if event.detail["kind"] == "fenced"]
