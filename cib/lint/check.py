@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterator
-from concurrent.futures import ThreadPoolExecutor
 
 from lxml import etree
 
 from quorate.cib.canonical.normalize import normalize
 from quorate.cib.formats.secret import Redactor
+from quorate.cib.formats.threads import xml_thread_pool
 from quorate.cib.lint.rule import LintSeverity
 from quorate.cib.lint.rules import crm_verify
 from quorate.cib.lint.rules.fence_parameters import fencing_parameter_unknown
@@ -66,7 +66,7 @@ def check_change(
     wants_cold_start = COLD_START not in allowed and bool(after.members)
     is_too_large = len(after.hosts) > MAX_SIMULATED_NODES
     # Lint and the two cold-start simulations mostly wait for other programs, so run them in parallel.
-    with ThreadPoolExecutor() as pool:
+    with xml_thread_pool() as pool:
         if wants_cold_start and not is_too_large:
             old_start = pool.submit(_previous_cold_start, before)
             new_start = pool.submit(cold_start, target)

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 
 from lxml import etree
 
+from quorate.cib.formats.threads import xml_thread_pool
 from quorate.cib.plan.history_workarounds import clear_stale_history
 from quorate.cib.plan.merge import digest
 from quorate.cib.query.cluster import read_cib
@@ -100,7 +100,7 @@ def predict(current: etree._Element, new: etree._Element, now: str = "") -> Pred
     when = now or current_time()
     initial = read_state(current, when)
     unscored = {(instance.resource, instance.node) for instance in initial.active} - _with_promotion_score(current)
-    with ThreadPoolExecutor() as pool:
+    with xml_thread_pool() as pool:
         unchanged = None if digest(new) == digest(current) else pool.submit(_settle, current, unscored, when)
         runs = _settle(new, unscored, when)
     baseline = unchanged.result() if unchanged else runs

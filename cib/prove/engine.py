@@ -6,13 +6,14 @@ import fnmatch
 import os
 import random
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future
 from dataclasses import dataclass, replace
 from itertools import takewhile
 
 from lxml import etree
 
 from quorate.cib.formats.secret import Redactor
+from quorate.cib.formats.threads import xml_thread_pool
 from quorate.cib.pacemaker.quorum import lacks_third_vote
 from quorate.cib.prove import cases, symmetry
 from quorate.cib.prove.baseline import coverage_gaps, find_baseline, is_disabled, unmodelled_attributes
@@ -212,7 +213,7 @@ class _Prover:
         samples = self._options.samples if self._options.only == "*" else 0
         total = len(selected) + samples
         results: list[CaseResult] = []
-        with ThreadPoolExecutor(self._options.jobs or os.cpu_count() or 1) as pool:
+        with xml_thread_pool(self._options.jobs or os.cpu_count() or 1) as pool:
             jobs: list[Future[CaseResult | None]] = [pool.submit(self.run, case, weight) for case, weight in selected]
             jobs += [pool.submit(self._sample, number) for number in range(samples)]
             try:

@@ -163,10 +163,12 @@ class Session:
         topology = self.cluster.topology
         site = self.directory.state()
         self._state = site
+        # The questions read a CIB, which plain threads must not share. See quorate.cib.formats.threads.
+        asked = {node: questions(node) for node in self.cluster.nodes}
         if self.intent.only_reads:
-            self.facts = self._survey_those_that_answer(questions)
+            self.facts = self._survey_those_that_answer(asked.__getitem__)
         else:
-            self.facts = call_each(lambda node: self._survey(node, questions(node)), self.cluster.nodes)
+            self.facts = call_each(lambda node: self._survey(node, asked[node]), self.cluster.nodes)
         if not (needs_site or site.corosync_key or any(facts.record for facts in self.facts.values())):
             site = replace(site, corosync_key=self.facts[self.cluster.nodes[0]].corosync_key)
         for node in (node for node in topology.nodes if node.name in self.facts):
