@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any
 from quorate.agents.sentinel.act.bans import Blocker, Blocks
 from quorate.agents.sentinel.act.decisions import Decisions
 from quorate.agents.sentinel.act.lost_nodes import LostNodeHandler
+from quorate.agents.sentinel.act.stop_retries import StopRetries
 from quorate.agents.sentinel.address_keeper import AddressKeeper
 from quorate.agents.sentinel.background import LogOnce, Tasks
 from quorate.agents.sentinel.decide import majority, readiness, rule
@@ -76,6 +77,7 @@ class TrafficLoop:
         self._sampler = Sampler(cluster, log, options.time_scale)
         self._planner = Planner(host, options.time_scale)
         self._decisions = Decisions(host, cluster, log, self._tasks, options.run_dir)
+        self._stop_retries = StopRetries(cluster, self._tasks)
         self._judgement = majority.Judgement(started_at=host.clock.monotonic())
         self._own = NodeReport(instances={})
         self._essentials: dict[str, object] = {}
@@ -226,6 +228,8 @@ class TrafficLoop:
             self._decisions.evict(eviction, settings.node_ids[eviction.node])
         self._decisions.follow(situation, view.judgement)
         self._plan_probes(view, self._exchange)
+        if situation.node in situation.failed_stops:
+            self._stop_retries.retry(situation.now)
 
     def _plan_probes(self, view: TrafficView, exchange: Exchange) -> None:
         instances, planner = self._instances, self._planner
@@ -263,7 +267,7 @@ class TrafficLoop:
             # Drop this sentinel's own votes if its last decision is old, as it is after the sentinel has stalled.
             votes=self._own.votes if now - self._decided_at <= SILENT_AFTER else (),
         )
-        can_fence = self._instances.configuration.settings.can_fence
+        settings = self._instances.configuration.settings
         return Situation(
             now=now,
             node=self._cluster.known_node,
@@ -272,7 +276,8 @@ class TrafficLoop:
             silent={node: report for node, report in known.items() if node not in heard},
             absent=self._absent,
             lost=self._lost,
-            eviction_obstacle=self._decisions.eviction_obstacle() if can_fence else "fencing is disabled",
+            failed_stops=settings.failed_stops,
+            eviction_obstacle=self._decisions.eviction_obstacle() if settings.can_fence else "fencing is disabled",
             is_ring_broken=self._ring.is_broken(),
         )
 

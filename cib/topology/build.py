@@ -24,6 +24,7 @@ from quorate.cib.generate.model import Resource as CibResource
 from quorate.cib.pacemaker import options
 from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.topology.carrier import carrier_location
+from quorate.cib.topology.failed_stops import with_retried_stops
 from quorate.cib.topology.model import FencingDevice, Remote, Resource, Service, Topology
 from quorate.cib.topology.packet_filter import with_filter_sources
 from quorate.cib.topology.placement import Nodes, locations, node_attributes, restricted_node_count
@@ -33,6 +34,10 @@ def build(topology: Topology) -> Cib:
     """Return the CIB model for *topology*. The result is deterministic."""
     topology = with_filter_sources(topology)
     nodes: Nodes = (*topology.nodes, *topology.remotes)
+    placed = [
+        *((_clone(service, topology.has_sentinel, nodes), service.placement) for service in topology.services),
+        *((_resource(resource, nodes), resource.placement) for resource in topology.resources),
+    ]
     return Cib(
         nodes=tuple(_nodes(topology)),
         properties=_properties(topology),
@@ -41,8 +46,7 @@ def build(topology: Topology) -> Cib:
         resources=(
             *(_device(device) for device in topology.fencing),
             *(_remote(remote) for remote in topology.remotes),
-            *(_clone(service, topology.has_sentinel, nodes) for service in topology.services),
-            *(_resource(resource, nodes) for resource in topology.resources),
+            *(with_retried_stops(resource, placement, topology) for resource, placement in placed),
         ),
         constraints=tuple(_constraints(topology, nodes)),
         levels=topology.levels,

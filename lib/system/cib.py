@@ -11,6 +11,8 @@ from xml.etree.ElementTree import Element
 
 TRUE = ("true", "on", "yes", "y", "1")
 FALSE = ("false", "off", "no", "n", "0")
+RETRY_STOP = "quorate-retry-stop"
+"""The meta attribute of a primitive whose failed stop is left to the sentinels. That stop has ``on-fail=block``."""
 
 
 def fencing_enabled(cib: Element) -> bool:
@@ -57,6 +59,21 @@ def unmanaged_reason(cib: Element, resource: str, node: str) -> str:
     if _meta_attribute(configuration, lineage, "is-managed").lower() in FALSE:
         return f"{resource} is not managed"
     return ""
+
+
+def failed_stops(cib: Element) -> dict[str, str]:
+    """Return, for each node that has one, a managed resource with RETRY_STOP whose stop has failed there."""
+    failed = {}
+    for configuration in cib.iterfind("configuration"):
+        for state in cib.iterfind("status/node_state"):
+            node = state.get("uname", "")
+            for pair in state.iterfind("transient_attributes/instance_attributes/nvpair"):
+                match = re.fullmatch(r"fail-count-([^:#]+)(:\d+)?#stop_0", pair.get("name", ""))
+                if match and pair.get("value") != "0" and not unmanaged_reason(cib, match[1], node):
+                    lineage = primitive_and_parents(configuration, match[1])
+                    if lineage and _is_true(_meta_attribute(configuration, lineage, RETRY_STOP)):
+                        failed[node] = match[1]
+    return failed
 
 
 def primitive_and_parents(configuration: Element, resource: str) -> list[Element]:

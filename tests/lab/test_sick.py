@@ -15,9 +15,10 @@ from pathlib import Path
 
 import pytest
 
+from quorate.agents.sentinel.decide.majority import EVICT_AFTER
 from quorate.lab.chaos import runner
 from quorate.lab.chaos.scenario import Scenario
-from quorate.lab.chaos.scenarios import PLUGS
+from quorate.lab.chaos.scenarios import PLUGS, find
 from quorate.lab.chaos.sick import SICK
 from quorate.lab.cluster import health
 from quorate.lab.docker import engine
@@ -186,3 +187,17 @@ def test_clients_fail_over(lab: Lab, scenario: Scenario, tmp_path: Path) -> None
     outcome = runner.run(scenario, lab, tmp_path / "run", seed=1)
     print(*(f"{each.checker}: {each.message}" for each in outcome.verdicts), sep="\n")
     assert_valid(outcome)
+
+
+def test_a_node_that_can_start_no_process_for_a_while_is_not_rebooted(lab: Lab, tmp_path: Path) -> None:
+    LabRestorer(lab).restore(audited=True)
+    assert_valid(runner.run(find("limit-tasks-on-holder"), lab, tmp_path / "run", seed=1))
+
+
+def test_a_node_whose_stop_keeps_failing_is_rebooted(lab: Lab) -> None:
+    boot = lab.power.state(NODE).boot
+    lab.exec(NODE, ["mount", "--bind", "/bin/false", "/usr/lib/ocf/resource.d/quorate/nova-api"])
+    began = time.monotonic()
+    wait_until(f"{NODE} is rebooted", lambda: lab.power.state(NODE).boot != boot, 300)
+    assert time.monotonic() - began > EVICT_AFTER
+    lab.wait_healthy(400)

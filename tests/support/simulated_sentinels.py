@@ -69,6 +69,7 @@ class Site:
         self.verdicts: dict[tuple[str, str], ReadinessVerdict] = {}
         self.clients: dict[tuple[str, str], int] = {}
         self.restrictions: dict[str, str] = {}
+        self.failed_stops: dict[str, str] = {}
         self.pardons: dict[str, frozenset[str]] = {}
         self.eviction_obstacle = ""
         self.is_ring_broken = False
@@ -166,6 +167,7 @@ class Site:
             silent={peer: report for peer, (_, report) in known.items() if peer not in heard},
             absent=frozenset(self.absent),
             lost=frozenset(self.lost),
+            failed_stops=dict(self.failed_stops),
             eviction_obstacle=self.eviction_obstacle,
             is_ring_broken=self.is_ring_broken,
         )

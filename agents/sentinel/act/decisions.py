@@ -137,4 +137,4 @@ def _is_back(situation: Situation, judgement: Judgement, entry: dict[str, Any]) 
         return ban.has_returned
     needed = [name for name, members in situation.clusters.items() if node in members and service in ("", name)]
     is_running = node in situation.reports and all(situation.member(node, name) for name in needed)
-    return is_running and judgement.useless[0] != node
+    return is_running and judgement.useless[0] != node and node not in judgement.blocked_since

@@ -39,8 +39,8 @@ Invariants:
        ends if a majority of the members has not upheld it for WINDOW, or if a sentinel reports a restriction.
     5. A withdrawal or ban that closely follows another one of the same service lasts twice as long, on whichever node.
        So a fault that persists, or that moves with the clients, interrupts the clients ever more rarely.
-    6. A node is evicted only after it has failed its peers' plain requests for 60 s (EVICT_AFTER), and only if every
-       cluster can do without the node.
+    6. A node is evicted only after it has failed its peers' plain requests, or has had a failed stop, for 60 s
+       (EVICT_AFTER), and only if every cluster can do without the node.
     7. Nothing but a withdrawal happens while a sentinel has a restriction.
     8. An exclusion is held by all other nodes or by none, because Corosync can drop a healthy node that alone does not
        hear another node. It lasts until the link has recovered, but for at most an hour beyond its ban.
@@ -87,6 +87,7 @@ class Judgement:
             due.
         voted: The node against which this sentinel has last voted, and when.
         useless: The node that fails its peers' plain requests, with the times at which that was first and last seen.
+        blocked_since: For each node with a failed stop, when that was first seen.
     """
 
     started_at: float
@@ -97,6 +98,7 @@ class Judgement:
     to_confirm: frozenset[str] = frozenset()
     voted: Mapping[str, tuple[str, float]] = field(default_factory=dict)
     useless: tuple[str, float, float] = ("", NEVER, NEVER)
+    blocked_since: Mapping[str, float] = field(default_factory=dict)
 
     def votes(self) -> tuple[MajorityFinding, ...]:
         return tuple(finding for finding in self.due if not finding.obstacle)
@@ -127,7 +129,9 @@ def judge(situation: Situation, previous: Judgement) -> Judgement:
     found = rule.suspicions(situation)
     suspicions = tuple(each for each in found if each.node not in situation.absent and each.service != RING)
     judgement = replace(previous, suspicions=suspicions, useless=_useless(situation, previous, suspicions))
-    judgement = replace(judgement, withdrawals=_withdrawals(situation, judgement))
+    blocked = set(situation.nodes).intersection(situation.failed_stops) - situation.absent
+    blocked_since = {node: previous.blocked_since.get(node, situation.now) for node in blocked}
+    judgement = replace(judgement, withdrawals=_withdrawals(situation, judgement), blocked_since=blocked_since)
     judgement = replace(judgement, bans=_bans(situation, judgement))
     due = []
     to_confirm = set()
@@ -301,10 +305,11 @@ def _strongest(situation: Situation, suspicions: Collection[Suspicion], service:
 def _lost_member(situation: Situation, service: str) -> Suspicion | None:
     """Return a suspicion of a member whose node is lost. No peer measures it, and fencing may end it at any time."""
     node = min(situation.lost & situation.clusters[service], default="")
-    if not node:
-        return None
-    witnesses = tuple(sorted(situation.reports))
-    evidence = "Its node has left Corosync"
+    return _known_to_all(situation, node, service, "Its node has left Corosync") if node else None
+
+
+def _known_to_all(situation: Situation, node: str, service: str, evidence: str) -> Suspicion:
+    witnesses = tuple(sorted(situation.reports.keys() - {node}))
     return Suspicion(
         node=node, service=service, request=Request.PLAIN, seconds=WINDOW, witnesses=witnesses, evidence=evidence
     )
@@ -478,9 +483,13 @@ def _useless(situation: Situation, previous: Judgement, suspicions: Collection[S
 
 def _eviction(situation: Situation, judgement: Judgement) -> MajorityFinding | None:
     node, since, seen_at = judgement.useless
-    if seen_at < situation.now or seen_at - since < EVICT_AFTER:
+    blocked = [each for each, at in judgement.blocked_since.items() if situation.now - at >= EVICT_AFTER]
+    if seen_at == situation.now and seen_at - since >= EVICT_AFTER:
+        found = next(each for each in judgement.suspicions if each.node == node and each.service == WHOLE_NODE)
+        suspicion = replace(found, evidence=f"It has been useless for {seen_at - since:.0f} s. {found.evidence}")
+    elif node := min(blocked, default=""):
+        suspicion = _known_to_all(situation, node, WHOLE_NODE, f"Pacemaker cannot stop {situation.failed_stops[node]}")
+    else:
         return None
     obstacle = situation.eviction_obstacle or next(_fencing_obstacles(situation, judgement, node), "")
-    suspicion = next(each for each in judgement.suspicions if each.node == node and each.service == WHOLE_NODE)
-    suspicion = replace(suspicion, evidence=f"It has been useless for {seen_at - since:.0f} s. {suspicion.evidence}")
     return _finding(situation, suspicion, EscalationStep.EVICT, obstacle)

@@ -204,6 +204,7 @@ class Situation:
         silent: The last report of each node that has fallen silent, but has not left Corosync.
         absent: The nodes that have left Corosync.
         lost: The absent nodes that did not leave cleanly.
+        failed_stops: For each node on which a stop has failed, the resource.
         eviction_obstacle: Why this sentinel agrees to no eviction, or "".
         is_ring_broken: This node's Corosync is trying in vain to form a membership.
     """
@@ -215,6 +216,7 @@ class Situation:
     silent: Mapping[str, NodeReport] = field(default_factory=dict)
     absent: frozenset[str] = frozenset()
     lost: frozenset[str] = frozenset()
+    failed_stops: Mapping[str, str] = field(default_factory=dict)
     eviction_obstacle: str = ""
     is_ring_broken: bool = False
 

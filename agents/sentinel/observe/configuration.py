@@ -14,16 +14,17 @@ from quorate.agents.sentinel.background import LogOnce
 from quorate.agents.sentinel.observe.floating_addresses import floating_addresses
 from quorate.agents.sentinel.pacemaker import Cluster
 from quorate.lib.ocf import Log
-from quorate.lib.system.cib import fencing_enabled, unmanaged_reason
+from quorate.lib.system.cib import failed_stops, fencing_enabled, unmanaged_reason
 
 if TYPE_CHECKING:
     from quorate.lib.system.host import Host
 
 CIB_FILE = "/var/lib/pacemaker/cib/cib.xml"
 """Pacemaker rewrites this file after each change of the configuration."""
-CIB_LIFETIME = 60.0
+CIB_LIFETIME = 20.0
 """Seconds until the CIB is read again even if CIB_FILE is unchanged. That file lacks the CIB's status section."""
 CIB_RETRY = 5.0
+"""Those seconds after an error, and while a stop has failed."""
 READ_WAIT = 1.0
 """Seconds for which a reader may wait for a changed CIB."""
 
@@ -55,6 +56,7 @@ class Settings:
         self.carriers = {name: given for name, given in configured(cib, "carrier").items() if name in plain}
         self.addresses = floating_addresses(cib)
         self.can_fence = fencing_enabled(cib)
+        self.failed_stops = failed_stops(cib)
         self.last_backup = last_backup(cib)
         self.node_ids = {node.get("uname", ""): node.get("id", "") for node in cib.iterfind("configuration/nodes/node")}
 
@@ -110,7 +112,7 @@ class Configuration:
         try:
             self._cluster.node()
             self.settings = Settings(ElementTree.fromstring(self._cluster.query()))
-            self._expires = self._host.clock.monotonic() + CIB_LIFETIME
+            self._expires = self._host.clock.monotonic() + (CIB_RETRY if self.settings.failed_stops else CIB_LIFETIME)
         except (OSError, ElementTree.ParseError) as error:
             if self._cluster.known_node:
                 # If the live CIB cannot be queried, read Pacemaker's CIB file, which also shows whether a resource is

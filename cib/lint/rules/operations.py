@@ -12,7 +12,8 @@ from quorate.cib.lint.rule import ERROR, NOTE, WARNING, Context, Violation, rule
 from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.query.nvpairs import value
 from quorate.cib.query.resources import DEFAULT_TIMEOUT, CibOperation, Primitive
-from quorate.cib.query.values import INFINITY, score
+from quorate.cib.query.values import INFINITY, boolean, score
+from quorate.lib.system.cib import RETRY_STOP
 
 ADDRESS_AGENTS = ("IPaddr2", "IPaddr", "IPv6addr", "IPsrcaddr", "VIPArip")
 STANDARD_ACTIONS = (
@@ -249,11 +250,14 @@ def on_fail_ignored(context: Context) -> Iterator[Violation]:
     fix="remove on-fail=block if fencing is available",
 )
 def on_fail_block(context: Context) -> Iterator[Violation]:
+    has_sentinel = any(primitive.agent == "ocf:quorate:sentinel" for primitive in context.cib.primitives)
     for primitive in context.cib.primitives:
+        retries = context.cib.meta(primitive.id, RETRY_STOP)
+        # Without fencing, block is already the default for a failed stop.
+        is_stop_exempt = not context.cib.fencing_enabled or bool(retries and has_sentinel and boolean(retries.value))
         for operation in primitive.operations:
-            # Without fencing, block is already the default for a failed stop.
-            is_default = operation.name == "stop" and not context.cib.fencing_enabled
-            if operation.on_fail == "block" and operation.enabled and not is_default:
+            is_exempt = operation.name == "stop" and is_stop_exempt
+            if operation.on_fail == "block" and operation.enabled and not is_exempt:
                 yield Violation(operation.element, f"{primitive.id}: {operation.name} has on-fail=block")
 
 

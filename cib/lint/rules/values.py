@@ -14,6 +14,7 @@ from quorate.cib.pacemaker.options import FLAG, NUMBER, SCORE, TIME, Kind, one_o
 from quorate.cib.query.nvpairs import Pair
 from quorate.cib.query.properties import RENAMED_PROPERTIES, accepts_new_names
 from quorate.cib.query.values import boolean, score
+from quorate.lib.system.cib import RETRY_STOP
 
 _ANY = Kind("anything", r"(?s).*")
 _ROLES = one_of("Started", "Stopped", "Promoted", "Unpromoted", "Master", "Slave")
@@ -42,6 +43,7 @@ META: Mapping[str, Kind] = {
     "promotable": FLAG,
     "promoted-max": NUMBER,
     "promoted-node-max": NUMBER,
+    RETRY_STOP: FLAG,
     "remote-addr": _ANY,
     "remote-allow-migrate": FLAG,
     "remote-connect-timeout": TIME,

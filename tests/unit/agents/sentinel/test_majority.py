@@ -221,6 +221,33 @@ def test_node_is_evicted_after_a_useless_minute() -> None:
     assert EVICT_AFTER < site.first(EscalationStep.EVICT, "n3", WHOLE_NODE) < EVICT_AFTER + 3
 
 
+def test_node_is_evicted_a_minute_after_a_stop_has_failed_and_is_not_withdrawn_for_that() -> None:
+    site = Site()
+    site.failed_stops["n3"] = "keystone"
+    site.run(70)
+    assert EVICT_AFTER <= site.first(EscalationStep.EVICT, "n3", WHOLE_NODE) < EVICT_AFTER + 3
+    assert not site.steps(EscalationStep.WITHDRAW, EscalationStep.CUT_OFF)
+
+
+def test_stops_that_succeed_within_a_minute_evict_no_node() -> None:
+    site = Site()
+    for _ in range(3):
+        site.failed_stops["n3"] = "keystone"
+        site.run(50)
+        site.failed_stops.clear()
+        site.run(5)
+    assert not site.steps(EscalationStep.EVICT)
+
+
+def test_failed_stop_evicts_no_node_that_a_cluster_needs() -> None:
+    site = Site()
+    del site.started["n2", "rabbitmq"]
+    site.failed_stops["n3"] = "keystone"
+    site.run(70)
+    assert not site.steps(EscalationStep.EVICT)
+    assert "rabbitmq on n2 is not known to have all data" in site.obstacles()
+
+
 def test_missing_member_elsewhere_prevents_the_eviction_but_not_the_other_cut_off() -> None:
     site = Site()
     del site.started["n2", "rabbitmq"]

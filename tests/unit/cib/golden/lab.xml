@@ -48,9 +48,12 @@
             <nvpair id="galera-instance_attributes-peers" name="peers" value="n1=172.30.77.11 n2=172.30.77.12 n3=172.30.77.13"/>
             <nvpair id="galera-instance_attributes-packet_filter" name="packet_filter" value="true"/>
           </instance_attributes>
+          <meta_attributes id="galera-meta_attributes">
+            <nvpair id="galera-meta_attributes-quorate-retry-stop" name="quorate-retry-stop" value="true"/>
+          </meta_attributes>
           <operations>
             <op id="galera-start-0s" name="start" interval="0s" timeout="300s"/>
-            <op id="galera-stop-0s" name="stop" interval="0s" timeout="120s"/>
+            <op id="galera-stop-0s" name="stop" interval="0s" timeout="120s" on-fail="block"/>
             <op id="galera-monitor-10s" name="monitor" interval="10s" timeout="20s"/>
             <op id="galera-monitor-60s" name="monitor" interval="60s" timeout="25s">
               <instance_attributes id="galera-monitor-60s-instance_attributes">
@@ -75,9 +78,12 @@
             <nvpair id="rabbitmq-instance_attributes-packet_filter" name="packet_filter" value="true"/>
             <nvpair id="rabbitmq-instance_attributes-tls_port" name="tls_port" value="5671"/>
           </instance_attributes>
+          <meta_attributes id="rabbitmq-meta_attributes">
+            <nvpair id="rabbitmq-meta_attributes-quorate-retry-stop" name="quorate-retry-stop" value="true"/>
+          </meta_attributes>
           <operations>
             <op id="rabbitmq-start-0s" name="start" interval="0s" timeout="240s"/>
-            <op id="rabbitmq-stop-0s" name="stop" interval="0s" timeout="120s"/>
+            <op id="rabbitmq-stop-0s" name="stop" interval="0s" timeout="120s" on-fail="block"/>
             <op id="rabbitmq-monitor-10s" name="monitor" interval="10s" timeout="20s"/>
             <op id="rabbitmq-monitor-60s" name="monitor" interval="60s" timeout="25s">
               <instance_attributes id="rabbitmq-monitor-60s-instance_attributes">
@@ -101,9 +107,12 @@
           <instance_attributes id="keystone-instance_attributes">
             <nvpair id="keystone-instance_attributes-ca_file" name="ca_file" value="/etc/quorate/tls/ca.pem"/>
           </instance_attributes>
+          <meta_attributes id="keystone-meta_attributes">
+            <nvpair id="keystone-meta_attributes-quorate-retry-stop" name="quorate-retry-stop" value="true"/>
+          </meta_attributes>
           <operations>
             <op id="keystone-start-0s" name="start" interval="0s" timeout="90s"/>
-            <op id="keystone-stop-0s" name="stop" interval="0s" timeout="30s"/>
+            <op id="keystone-stop-0s" name="stop" interval="0s" timeout="30s" on-fail="block"/>
             <op id="keystone-monitor-30s" name="monitor" interval="30s" timeout="20s"/>
             <op id="keystone-monitor-120s" name="monitor" interval="120s" timeout="30s">
               <instance_attributes id="keystone-monitor-120s-instance_attributes">
@@ -122,9 +131,12 @@
           <instance_attributes id="nova-api-instance_attributes">
             <nvpair id="nova-api-instance_attributes-ca_file" name="ca_file" value="/etc/quorate/tls/ca.pem"/>
           </instance_attributes>
+          <meta_attributes id="nova-api-meta_attributes">
+            <nvpair id="nova-api-meta_attributes-quorate-retry-stop" name="quorate-retry-stop" value="true"/>
+          </meta_attributes>
           <operations>
             <op id="nova-api-start-0s" name="start" interval="0s" timeout="120s"/>
-            <op id="nova-api-stop-0s" name="stop" interval="0s" timeout="30s"/>
+            <op id="nova-api-stop-0s" name="stop" interval="0s" timeout="30s" on-fail="block"/>
             <op id="nova-api-monitor-30s" name="monitor" interval="30s" timeout="20s"/>
             <op id="nova-api-monitor-120s" name="monitor" interval="120s" timeout="30s">
               <instance_attributes id="nova-api-monitor-120s-instance_attributes">
@@ -144,9 +156,12 @@
             <nvpair id="dashboard-instance_attributes-ca_file" name="ca_file" value="/etc/quorate/tls/ca.pem"/>
             <nvpair id="dashboard-instance_attributes-port" name="port" value="443"/>
           </instance_attributes>
+          <meta_attributes id="dashboard-meta_attributes">
+            <nvpair id="dashboard-meta_attributes-quorate-retry-stop" name="quorate-retry-stop" value="true"/>
+          </meta_attributes>
           <operations>
             <op id="dashboard-start-0s" name="start" interval="0s" timeout="90s"/>
-            <op id="dashboard-stop-0s" name="stop" interval="0s" timeout="30s"/>
+            <op id="dashboard-stop-0s" name="stop" interval="0s" timeout="30s" on-fail="block"/>
             <op id="dashboard-monitor-30s" name="monitor" interval="30s" timeout="20s"/>
             <op id="dashboard-monitor-120s" name="monitor" interval="120s" timeout="30s">
               <instance_attributes id="dashboard-monitor-120s-instance_attributes">
@@ -184,9 +199,12 @@
           <instance_attributes id="haproxy-instance_attributes">
             <nvpair id="haproxy-instance_attributes-packet_filter" name="packet_filter" value="true"/>
           </instance_attributes>
+          <meta_attributes id="haproxy-meta_attributes">
+            <nvpair id="haproxy-meta_attributes-quorate-retry-stop" name="quorate-retry-stop" value="true"/>
+          </meta_attributes>
           <operations>
             <op id="haproxy-start-0s" name="start" interval="0s" timeout="30s"/>
-            <op id="haproxy-stop-0s" name="stop" interval="0s" timeout="30s"/>
+            <op id="haproxy-stop-0s" name="stop" interval="0s" timeout="30s" on-fail="block"/>
             <op id="haproxy-monitor-10s" name="monitor" interval="10s" timeout="20s"/>
             <op id="haproxy-reload-agent-0s" name="reload-agent" interval="0s" timeout="20s"/>
           </operations>
@@ -201,9 +219,12 @@
             <nvpair id="memcached-instance_attributes-packet_filter" name="packet_filter" value="true"/>
             <nvpair id="memcached-instance_attributes-packet_filter_sources" name="packet_filter_sources" value="172.30.77.11 172.30.77.12 172.30.77.13"/>
           </instance_attributes>
+          <meta_attributes id="memcached-meta_attributes">
+            <nvpair id="memcached-meta_attributes-quorate-retry-stop" name="quorate-retry-stop" value="true"/>
+          </meta_attributes>
           <operations>
             <op id="memcached-start-0s" name="start" interval="0s" timeout="30s"/>
-            <op id="memcached-stop-0s" name="stop" interval="0s" timeout="30s"/>
+            <op id="memcached-stop-0s" name="stop" interval="0s" timeout="30s" on-fail="block"/>
             <op id="memcached-monitor-10s" name="monitor" interval="10s" timeout="20s"/>
             <op id="memcached-reload-agent-0s" name="reload-agent" interval="0s" timeout="20s"/>
           </operations>
