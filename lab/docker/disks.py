@@ -167,7 +167,8 @@ class Disk:
             os.major(device) == _LOOP_MAJOR
             and device not in (Path("/").stat().st_dev, self.mount_point.parent.stat().st_dev)
             and backing_file.exists()
-            and backing_file.read_text().rstrip("\n") == str(self.image.resolve())
+            # The kernel adds this suffix if the lab's state directory has been deleted, as by `git clean -x`.
+            and backing_file.read_text().rstrip("\n").removesuffix(" (deleted)") == str(self.image.resolve())
         ):
             raise Failed(f"{self.mount_point} is not the mounted disk {self.image}")
 

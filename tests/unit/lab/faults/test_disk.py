@@ -169,6 +169,14 @@ def test_unmounted_disk_is_never_frozen(disk: disks.Disk, monkeypatch: pytest.Mo
         pass
 
 
+@pytest.mark.root
+def test_lab_can_be_removed_after_its_images_were_deleted(disk: disks.Disk) -> None:
+    disk.image.unlink()
+    disks.thaw_all(disk.lab, (disk.node,))
+    disk.unmount()
+    assert not disk.mount_point.is_mount()
+
+
 @contextmanager
 def cgroup_of(init: subprocess.Popen[bytes], controller: str) -> Iterator[Path]:
     """Stands in for a container's cgroup of a version 1 *controller*. *init* is in it."""
