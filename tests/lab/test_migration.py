@@ -91,7 +91,7 @@ def nodes_not_serving(lab: ClusterUnderTest, finished: Event) -> set[str]:
         found |= {
             node
             for node in set(lab.nodes) - found
-            if any(service(name).connection_problem(lab.address(node), timeout=10) for name in SERVICES)
+            if any(service(name).connection_problem(lab.address(node), 10, lab.ca_file) for name in SERVICES)
         }
     return found
 

@@ -208,7 +208,8 @@ def test_slow_node_restart_blocks_no_other_recovery(cluster: Lab) -> None:
         joiner = cluster.exec("n3", ["cat", "/run/quorate/ndb-data.pid"]).out
         began = time.monotonic()
         cluster.exec("n1", ["pkill", "-KILL", "-u", "keystone"])
-        wait_until("Keystone answers", lambda: not service("keystone").connection_problem(cluster.address("n1")), 40)
+        keystone, address = service("keystone"), cluster.address("n1")
+        wait_until("Keystone answers", lambda: not keystone.connection_problem(address, ca_file=cluster.ca_file), 40)
         print(f"Keystone recovered after {time.monotonic() - began:.0f} s")
         assert ndb.health_problems(cluster)
     health.wait_serving(cluster, 400)
