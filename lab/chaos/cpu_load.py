@@ -29,10 +29,14 @@ _WINDOW = 15.0
 
 @dataclass(frozen=True)
 class Ticks:
-    """CPU time since boot, summed over all CPUs, in clock ticks."""
+    """CPU time since boot, summed over all CPUs, in clock ticks.
+
+    *busy* includes the *stolen* time, in which a hypervisor ran other machines instead of this one.
+    """
 
     busy: int
     total: int
+    stolen: int = 0
 
 
 def ticks() -> Ticks:
@@ -46,8 +50,8 @@ def parse_ticks(stat: str) -> Ticks:
     Guest time is already included in user time. Nice time is busy, because nice has no effect between cgroups.
     """
     numbers = [int(column) for column in stat.splitlines()[0].split()[1:9]]
-    _user, _nice, _system, idle, iowait, *_ = numbers
-    return Ticks(sum(numbers) - idle - iowait, sum(numbers))
+    _user, _nice, _system, idle, iowait, _irq, _softirq, stolen = numbers
+    return Ticks(sum(numbers) - idle - iowait, sum(numbers), stolen)
 
 
 class Meter:
@@ -67,8 +71,9 @@ class Meter:
 def saturation(before: Ticks, after: Ticks, other_work: int) -> str:
     """Return why the host was too busy for valid timings between two samples, or an empty string.
 
-    *other_work* is in clock ticks.
+    *other_work* is in clock ticks. The work of other virtual machines is added to it.
     """
+    other_work += after.stolen - before.stolen
     total = max(after.total - before.total, 1)
     if (after.busy - before.busy) / total < _SATURATED or other_work / total < _MUCH_OTHER_WORK:
         return ""

@@ -17,7 +17,8 @@ from quorate.lab.docker import other_work
 
 def test_idle_and_iowait_count_as_free() -> None:
     stat = "cpu  100 5 50 800 40 3 2 10 60 0\ncpu0 1 2 3 4 5 6 7 8 9 0\n"
-    assert parse_ticks(stat) == Ticks(busy=100 + 5 + 50 + 3 + 2 + 10, total=100 + 5 + 50 + 800 + 40 + 3 + 2 + 10)
+    busy = 100 + 5 + 50 + 3 + 2 + 10
+    assert parse_ticks(stat) == Ticks(busy=busy, total=busy + 800 + 40, stolen=10)
 
 
 def test_reads_the_counters_of_this_host() -> None:
@@ -29,6 +30,10 @@ def test_the_host_is_saturated_only_if_other_work_has_left_no_cpu_free() -> None
     assert "used 40% of them" in saturation(Ticks(0, 0), Ticks(99, 100), other_work=40)
     assert not saturation(Ticks(0, 0), Ticks(99, 100), other_work=3)
     assert not saturation(Ticks(0, 0), Ticks(70, 100), other_work=40)
+
+
+def test_time_that_a_hypervisor_has_stolen_is_other_work() -> None:
+    assert "used 30% of them" in saturation(Ticks(0, 0, 5), Ticks(99, 100, 32), other_work=3)
 
 
 def test_other_work_is_what_runs_outside_the_labs_cgroups() -> None:
