@@ -228,7 +228,7 @@ class TrafficLoop:
             self._decisions.evict(eviction, settings.node_ids[eviction.node])
         self._decisions.follow(situation, view.judgement)
         self._plan_probes(view, self._exchange)
-        if situation.node in situation.failed_stops:
+        if situation.node in situation.failed_stops and not self._options.reports_only:
             self._stop_retries.retry(situation.now)
 
     def _plan_probes(self, view: TrafficView, exchange: Exchange) -> None:
@@ -404,8 +404,10 @@ class TrafficLoop:
         self._log.warning(f"Not all other sentinels have blocked a lost node within {PEER_BLOCK_TIMEOUT:g} s")
 
     def pardon(self, service: str) -> None:
-        """Ask the peers to end the ban of this node's member of *service*."""
-        self._request(lambda: self._pardons.update({service: self._host.clock.monotonic()}))
+        """Ask the peers to end the ban of this node's member of *service*, except while a failed stop is retried."""
+        now = self._host.clock.monotonic()
+        if not self._stop_retries.may_cause_probes(now):
+            self._request(lambda: self._pardons.update({service: now}))
 
     def clear_history(self) -> None:
         """End this sentinel's withdrawals and bans once their nodes answer in time, and forget closed decisions."""

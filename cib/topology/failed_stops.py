@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from quorate.cib.formats.duration import milliseconds
 from quorate.cib.generate.model import Clone, GeneratedGroup, GeneratedOperation, GeneratedPrimitive, Resource
+from quorate.cib.pacemaker.agent_metadata import QUORATE_PROVIDER
 from quorate.cib.topology.model import SENTINEL, Placement, Topology
 from quorate.cib.topology.placement import Nodes, allowed_nodes
-from quorate.lib.system.cib import RETRY_STOP
+from quorate.cib.topology.resources import ADDRESS_AGENT
+from quorate.lib.system.cib import LONGEST_RETRIED_STOP, RETRY_STOP
 
 _MIN_SENTINELS = 3
 
@@ -36,12 +39,15 @@ def _child(resource: GeneratedPrimitive | GeneratedGroup) -> GeneratedPrimitive 
 
 def _primitive(primitive: GeneratedPrimitive) -> GeneratedPrimitive:
     operations = tuple(map(_operation, primitive.operations))
-    if operations == primitive.operations:
+    # A retry trusts a probe. Another agent's probe may miss what its stop has left behind.
+    has_safe_probe = primitive.provider == QUORATE_PROVIDER or primitive.agent == ADDRESS_AGENT
+    if operations == primitive.operations or not has_safe_probe:
         return primitive
     return replace(primitive, operations=operations, meta=tuple(sorted([*primitive.meta, (RETRY_STOP, "true")])))
 
 
 def _operation(operation: GeneratedOperation) -> GeneratedOperation:
-    if operation.name != "stop" or "on-fail" in dict(operation.attributes):
+    is_long = (milliseconds(operation.timeout) or 0) > 1000 * LONGEST_RETRIED_STOP
+    if operation.name != "stop" or "on-fail" in dict(operation.attributes) or is_long:
         return operation
     return replace(operation, attributes=tuple(sorted([*operation.attributes, ("on-fail", "block")])))

@@ -13,6 +13,8 @@ TRUE = ("true", "on", "yes", "y", "1")
 FALSE = ("false", "off", "no", "n", "0")
 RETRY_STOP = "quorate-retry-stop"
 """The meta attribute of a primitive whose failed stop is left to the sentinels. That stop has ``on-fail=block``."""
+LONGEST_RETRIED_STOP = 300
+"""The longest timeout of such a stop, in seconds."""
 
 
 def fencing_enabled(cib: Element) -> bool:

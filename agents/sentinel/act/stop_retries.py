@@ -11,10 +11,12 @@ from functools import partial
 from quorate.agents.sentinel.background import Tasks
 from quorate.agents.sentinel.decide.majority import EVICT_AFTER
 from quorate.agents.sentinel.decide.reports import NEVER
-from quorate.agents.sentinel.pacemaker import REPORT_TIMEOUT, Cluster
+from quorate.agents.sentinel.pacemaker import Cluster
+from quorate.lib.system.cib import LONGEST_RETRIED_STOP
 
 INTERVAL = 10.0
-PERIOD = 600.0
+TIMEOUT = 60.0
+PERIOD = 2.0 * LONGEST_RETRIED_STOP
 """The retries fill only the first EVICT_AFTER seconds of this period, because each hides the failure from the peers."""
 
 
@@ -32,6 +34,9 @@ class StopRetries:
             self._began_at = now
         if now - self._began_at < EVICT_AFTER:
             # Include the failed monitors, so that a service which has kept running is not restarted.
-            command = ["crm_resource", "--cleanup", "--node", self._cluster.known_node]
-            clean_up = partial(self._cluster.output, command, REPORT_TIMEOUT)
-            self._tasks.start("retry a failed stop", clean_up, interval=INTERVAL)
+            command = ["quorate-recover", "--cleanup", "--node", self._cluster.known_node]
+            self._tasks.start("retry a failed stop", partial(self._cluster.output, command, TIMEOUT), interval=INTERVAL)
+
+    def may_cause_probes(self, now: float) -> bool:
+        """Return whether a probe at the time *now* may result from a retry, instead of an operator's cleanup."""
+        return now - self._began_at < EVICT_AFTER + TIMEOUT

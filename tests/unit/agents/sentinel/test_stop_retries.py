@@ -17,6 +17,13 @@ def test_retries_pause_after_a_minute_so_that_the_peers_can_evict_the_node() -> 
         cluster.reset_mock()
         retries.retry(now)
         if cluster.output.called:
-            assert cluster.output.call_args.args[0] == ["crm_resource", "--cleanup", "--node", "n2"]
+            assert cluster.output.call_args.args[0] == ["quorate-recover", "--cleanup", "--node", "n2"]
             retried_at.append(now)
     assert retried_at == [0, 20, 40, 600, 620, 640]
+
+
+def test_probes_count_as_an_operators_again_after_the_retries() -> None:
+    retries = StopRetries(Mock(known_node="n2"), InlineTasks(RecordingLog()))
+    assert not retries.may_cause_probes(0)
+    retries.retry(0)
+    assert [retries.may_cause_probes(now) for now in (1, 100, 130)] == [True, True, False]

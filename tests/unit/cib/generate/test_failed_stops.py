@@ -13,7 +13,11 @@ from quorate.cib.topology.reader import parse_topology
 from quorate.lib.system.cib import RETRY_STOP, failed_stops
 from tests.support.cib.topologies import SERVICES, WITH_SENTINEL
 
-DUMMY = {"agent": "ocf:pacemaker:Dummy"}
+RESOURCES = {
+    "address": {"agent": "ocf:heartbeat:IPaddr2", "parameters": {"ip": "192.0.2.10"}},
+    "cache": {"agent": "ocf:quorate:memcached", "clone": {}},
+    "foreign": {"agent": "ocf:pacemaker:Dummy"},
+}
 
 
 def generated(**changes) -> ElementTree.Element:
@@ -31,8 +35,13 @@ def retried(cib: ElementTree.Element) -> set[str]:
     }
 
 
-def test_services_and_resources_of_the_controllers_are_retried() -> None:
-    assert retried(generated(resources={"single": DUMMY})) == {*SERVICES, "single"}
+def test_only_our_agents_and_addresses_are_retried() -> None:
+    assert retried(generated(resources=RESOURCES)) == {*SERVICES, "address", "cache"}
+
+
+def test_stop_that_could_outlast_the_pause_between_the_retries_is_not_retried() -> None:
+    cib = generated(services={"galera": {"operations": {"stop": {"timeout": "600s"}}}})
+    assert retried(cib) == set(SERVICES) - {"galera"}
 
 
 @pytest.mark.parametrize("policy", ["fence", "block"])
