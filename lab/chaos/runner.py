@@ -177,6 +177,8 @@ class _Run:
             with self.progress.step("load before the fault"):
                 self._measure_baseline(self._start_load())
                 if self.halvings:
+                    # The overload can have got a member cut off, and the fault would then be the second one.
+                    health.wait_serving(self.cluster)
                     # The servers still have the backlog of the higher rates, which would count as the fault's outage.
                     self._wait_for_good_requests()
             judged = [recorder for recorder in self.recorders if recorder.workload.name != STOCK_RPC]
