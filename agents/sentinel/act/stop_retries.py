@@ -34,7 +34,8 @@ class StopRetries:
             self._began_at = now
         if now - self._began_at < EVICT_AFTER:
             # Include the failed monitors, so that a service which has kept running is not restarted.
-            command = ["quorate-recover", "--cleanup", "--node", self._cluster.known_node]
+            # quorate-recover could wait for pending operations until the peers have evicted this node.
+            command = ["crm_resource", "--cleanup", "--node", self._cluster.known_node]
             self._tasks.start("retry a failed stop", partial(self._cluster.output, command, TIMEOUT), interval=INTERVAL)
 
     def may_cause_probes(self, now: float) -> bool:

@@ -17,7 +17,7 @@ def test_retries_pause_after_a_minute_so_that_the_peers_can_evict_the_node() -> 
         cluster.reset_mock()
         retries.retry(now)
         if cluster.output.called:
-            assert cluster.output.call_args.args[0] == ["quorate-recover", "--cleanup", "--node", "n2"]
+            assert cluster.output.call_args.args[0] == ["crm_resource", "--cleanup", "--node", "n2"]
             retried_at.append(now)
     assert retried_at == [0, 20, 40, 600, 620, 640]
 
