@@ -104,9 +104,8 @@ class AddressKeeper:
 
         Also tell Pacemaker which nodes the floating addresses should avoid.
         """
-        # This is the node that fails its peers' plain requests, and so probably hangs. Pacemaker would fence it if it
-        # could not stop an address there. So while a stand-in answers, do not ask Pacemaker to move the address off
-        # that node.
+        # This is the node that fails its peers' plain requests, and so probably hangs. A stop of an address would hang
+        # there too, and then fail. So while a stand-in answers, do not ask Pacemaker to move the address off that node.
         useless = judgement.useless[0]
         self._stand_in(situation, floating, useless)
         if not floating:

@@ -77,7 +77,7 @@ class TrafficLoop:
         self._sampler = Sampler(cluster, log, options.time_scale)
         self._planner = Planner(host, options.time_scale)
         self._decisions = Decisions(host, cluster, log, self._tasks, options.run_dir)
-        self._stop_retries = StopRetries(cluster, self._tasks)
+        self._stop_retries = StopRetries(cluster, log, self._tasks)
         self._judgement = majority.Judgement(started_at=host.clock.monotonic())
         self._own = NodeReport(instances={})
         self._essentials: dict[str, object] = {}
@@ -229,7 +229,7 @@ class TrafficLoop:
         self._decisions.follow(situation, view.judgement)
         self._plan_probes(view, self._exchange)
         if situation.node in situation.failed_stops and not self._options.reports_only:
-            self._stop_retries.retry(situation.now)
+            self._stop_retries.retry(situation.failed_stops[situation.node], situation.now)
 
     def _plan_probes(self, view: TrafficView, exchange: Exchange) -> None:
         instances, planner = self._instances, self._planner
