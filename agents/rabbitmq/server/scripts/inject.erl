@@ -26,7 +26,7 @@ run(Directory, Preload, SyncLog) ->
   end,
   % Where RabbitMQ has no mirroring, OpenStack uses no classic queues, and needs no workaround for them.
   HasMirroring = code:which(rabbit_mirror_queue_master) =/= non_existing,
-  ForMirrors = [quorate_repairs, quorate_mirrors, quorate_failover, quorate_minority_guard],
+  ForMirrors = [quorate_repairs, quorate_mirrors, quorate_failover, quorate_minority_guard, quorate_routes],
   Parts = [preload, sync_log | [Module || HasMirroring, Module <- ForMirrors]],
   Errors = lists:join("; ", lists:flatmap(Attempt, Parts)),
   persistent_term:put(quorate_load_errors, Errors),

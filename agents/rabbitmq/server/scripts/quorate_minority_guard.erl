@@ -24,36 +24,38 @@
 -ifndef(WITHOUT_RABBITMQ).
 -behaviour(rabbit_channel_interceptor).
 -endif.
--export([start/0, description/0, applies_to/0, init/1, intercept/3]).
+-export([start/0, spawn_registrar/1, description/0, applies_to/0, init/1, intercept/3]).
 
 start() ->
-  spawn(fun keep_registered/0),
+  spawn_registrar(?MODULE),
   register(?MODULE, spawn_urgent(fun() -> net_kernel:monitor_nodes(true), watch_peers() end)).
 
 spawn_urgent(Function) -> spawn_opt(Function, [{priority, high}]).
 
 %% For channels that open before the peers are lost: a channel interceptor makes that first check when the channel
-%% opens. It changes no message. It is registered again after each pause.
+%% opens. It changes no message.
 
 description() -> [].
 applies_to() -> [].
 init(_) -> catch rabbit_node_monitor:pause_partition_guard().
 intercept(Method, Content, _) -> {Method, Content}.
 
-keep_registered() ->
-  await_boot(),
-  Registry = monitor(process, rabbit_registry),
-  try
-    rabbit_registry:register(channel_interceptor, atom_to_binary(?MODULE), ?MODULE)
-  catch
-    _:Reason -> logger:error("Quorate: cannot register ~s: ~0p", [?MODULE, Reason])
-  end,
-  receive {'DOWN', Registry, _, _, _} -> keep_registered() end.
+%% Register the channel interceptor Module early in the boot, before the listeners open, and again after each pause.
+spawn_registrar(Module) -> spawn_urgent(fun() -> keep_registered(Module) end).
 
-await_boot() ->
-  case catch rabbit:is_running() of
-    true -> ok;
-    _ -> timer:sleep(200), await_boot()
+keep_registered(Module) ->
+  Registry = monitor(process, await_registry()),
+  try
+    rabbit_registry:register(channel_interceptor, atom_to_binary(Module), Module)
+  catch
+    _:Reason -> logger:error("Quorate: cannot register ~s: ~0p", [Module, Reason])
+  end,
+  receive {'DOWN', Registry, _, _, _} -> keep_registered(Module) end.
+
+await_registry() ->
+  case whereis(rabbit_registry) of
+    undefined -> timer:sleep(50), await_registry();
+    Registry -> Registry
   end.
 
 %% For later channels: close the AMQP listeners and connections at once. The pause can take over a second to do so.

@@ -34,7 +34,7 @@ def test_modules_are_loaded_only_where_queues_can_be_mirrored(tmp_path: Path, ha
 def test_a_module_that_fails_to_load_is_reported_and_the_next_one_starts(
     tmp_path: Path, source: str | None, cause: str
 ) -> None:
-    for name in ("quorate_repairs.erl", "quorate_mirrors.erl", "quorate_minority_guard.erl"):
+    for name in ("quorate_repairs.erl", "quorate_mirrors.erl", "quorate_minority_guard.erl", "quorate_routes.erl"):
         shutil.copy(SCRIPTS / name, tmp_path)
     # The guard starts only if this module is in the code path.
     (tmp_path / "rabbit_mirror_queue_master.beam").touch()
