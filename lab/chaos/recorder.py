@@ -169,6 +169,12 @@ class Recorder:
         return sum(op.outcome == OK and not op.final for op in tuple(self.ops))
 
     @property
+    def longest_wait(self) -> float:
+        """The seconds for which the oldest operation in flight has run, or 0."""
+        now = time.monotonic()
+        return max((now - running.since for running in list(self._running)), default=0.0)
+
+    @property
     def last_error(self) -> str:
         """The error text of the most recent unsuccessful operation."""
         return self._last_error

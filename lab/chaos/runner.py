@@ -215,6 +215,9 @@ class _Run:
     def _is_good_again(self, recorder: Recorder) -> bool:
         if recorder.workload.name == STOCK_RPC:
             return True
+        # While all requests hang, the last ones that have ended are still good.
+        if recorder.longest_wait > self.scenario.deadline:
+            return False
         ops = tuple(recorder.ops)
         machines = len({op.direct_to for op in ops}) if recorder.workload.name in self.scenario.per_node else 1
         # The operations are sorted by their end, so some of these good operations may have started before a bad one.

@@ -184,6 +184,20 @@ def test_slow_down_changes_the_rate(tmp_path: Path) -> None:
     assert 5 <= recorder.ok_count - before <= 20
 
 
+def test_longest_wait_shows_a_hang_before_any_operation_has_failed(tmp_path: Path) -> None:
+    load = FakeWorkload(lambda call, endpoint: CLOCK.sleep(8 if call.value >= 10 else 0), LoadProfile(rate=10))
+    with HistoryLog(tmp_path / "history.jsonl", {}) as log:
+        recorder = Recorder(log, load, ENDPOINTS)
+        recorder.start()
+        CLOCK.sleep(0.55)
+        assert recorder.longest_wait == 0
+        CLOCK.sleep(4.45)
+        assert {op.outcome for op in recorder.ops} == {OK}
+        assert recorder.longest_wait == pytest.approx(4, abs=0.15)
+        recorder.stop()
+    assert recorder.longest_wait == 0
+
+
 def test_functions_that_alternate_go_to_every_node(tmp_path: Path) -> None:
     """A single round-robin counter would always send each of three functions to the same one of three nodes."""
     calls = (Call(f) for _ in itertools.count() for f in ("x", "y", "z"))
