@@ -65,7 +65,7 @@ def test_casts_to_a_queue_that_waits_for_its_leader_are_refused(lab_with_queues:
             with pytest.raises(UnroutableError):
                 cast(lab, exchange, "casts-down", mandatory=True)
             cast(lab, exchange, "casts-up")
-            cast(lab, exchange, "casts-for-nobody")
+            cast(lab, exchange, "casts-unbound")
         cast(lab, EXCHANGE, "casts-for-both")
     finally:
         assert run_action(lab, "rabbitmq", "start", node="n2").rc == SUCCESS
