@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
+from quorate.agents.sentinel.act import stalled_clients
 from quorate.agents.sentinel.act.bans import Blocker, Blocks, Endpoints, Sessions
 from quorate.agents.sentinel.act.client_resets import ClientResets
 from quorate.agents.sentinel.background import Tasks
@@ -24,6 +25,7 @@ class Enforcer:
     def __init__(
         self, cluster: Cluster, blocker: Blocker, *, tasks: Tasks, instances: Instances, exchange: Exchange
     ) -> None:
+        self._cluster = cluster
         self._tasks = tasks
         self._instances = instances
         self._exchange = exchange
@@ -53,6 +55,7 @@ class Enforcer:
                 self._instances.kill_member(ban.finding)
         self._close_sessions(view)
         self._reset_clients(view)
+        self._close_stalled_clients(view)
 
     def close(self) -> None:
         """Remove the nftables rules that reset clients.
@@ -73,9 +76,7 @@ class Enforcer:
     def _blocks(self, view: TrafficView, lost: Endpoints) -> Blocks:
         engines = self._instances.engines()
         cache_port = self._instances.cache_port()
-        broker_ports = [
-            port for engine in engines.values() if engine.serves_hypervisors for port in engine.client_ports
-        ]
+        broker_ports = [port for ports in self._broker_ports().values() for port in ports]
         # Refuse a withdrawn node's connections to the broker and the APIs. Its nova-conductor would otherwise keep
         # taking its share of the RPC calls, and a half-sent request from its HAProxy would occupy an API worker.
         refused = [*broker_ports, *self._api_ports()]
@@ -119,10 +120,18 @@ class Enforcer:
         """Return the IP addresses of all nodes, including this one."""
         return {**self._exchange.addresses, view.situation.node: self._exchange.socket.getsockname()[0]}
 
+    def _broker_ports(self) -> dict[str, tuple[int, ...]]:
+        engines = self._instances.engines()
+        return {service: engine.client_ports for service, engine in engines.items() if engine.serves_hypervisors}
+
+    def _close_stalled_clients(self, view: TrafficView) -> None:
+        for service, ports in self._broker_ports().items():
+            if ports and view.finding_for(view.situation.node, service):
+                close = partial(stalled_clients.close, self._cluster, ports)
+                self._tasks.start(f"close the stalled clients of {service}", close, interval=stalled_clients.INTERVAL)
+
     def _reset_clients(self, view: TrafficView) -> None:
-        brokers = {
-            service: each.client_ports for service, each in self._instances.engines().items() if each.serves_hypervisors
-        }
+        brokers = self._broker_ports()
         all_ports = [*self._api_ports(), *(port for ports in brokers.values() for port in ports)]
         floating = [address.ip for address in self._instances.configuration.settings.addresses]
         # Include this node's own address, because an isolated node sends the request for a reset to itself.

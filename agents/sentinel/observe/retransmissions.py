@@ -51,6 +51,14 @@ def parse_sockets(listing: str) -> dict[tuple[str, str], SocketCounters]:
     return sockets
 
 
+def list_sockets(cluster: Cluster, selection: str) -> dict[tuple[str, str], SocketCounters]:
+    """Return the counters of the sockets that match *selection*, which is a filter of ``ss``. Raises OSError."""
+    result = cluster.run(["ss", "--tcp", "--info", "--numeric", "--oneline", "--no-header", selection], COMMAND_TIMEOUT)
+    if result.rc:
+        raise OSError(result.last_line())
+    return parse_sockets(result.out)
+
+
 def repeated_segments() -> int:
     """Return how many TCP segments this network namespace has retransmitted because they were lost. Raises OSError.
 
@@ -114,10 +122,8 @@ class Retransmissions:
 
     def _list_sockets(self, ports: Collection[int]) -> dict[tuple[str, str], SocketCounters]:
         on_ports = " or ".join(f"sport = :{port} or dport = :{port}" for port in ports)
-        result = self._cluster.run(
-            ["ss", "--tcp", "--info", "--numeric", "--oneline", "--no-header", on_ports], COMMAND_TIMEOUT
-        )
-        if result.rc:
+        try:
+            return list_sockets(self._cluster, on_ports)
+        except OSError:
             self.lossy = frozenset()
-            raise OSError(result.last_line())
-        return parse_sockets(result.out)
+            raise

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import socket
 import time
@@ -11,7 +12,7 @@ from contextlib import ExitStack, closing
 import pytest
 
 from quorate.agents.sentinel import ring_keeper
-from quorate.agents.sentinel.act import bans, client_resets
+from quorate.agents.sentinel.act import bans, client_resets, stalled_clients
 from quorate.agents.sentinel.act.bans import Blocker, Blocks
 from quorate.agents.sentinel.act.client_resets import PERIOD, ClientResets
 from quorate.agents.sentinel.observe.datagrams import Stamp
@@ -253,3 +254,25 @@ def test_new_secret_does_not_interrupt_the_resets(network: Network, monkeypatch:
     request_resets(network)
     prepare_n3(network, resets, Stamp("run", STAMP.time + PERIOD))
     assert network.connect_to("n2", "n3") == "refused"
+
+
+@pytest.mark.parametrize("rule", ["input priority 0; tcp dport", "output priority 0; tcp sport"])
+def test_a_withdrawn_broker_loses_only_the_clients_that_it_cannot_reach(network: Network, rule: str) -> None:
+    clients = {node: network.connect_to(node, "n3") for node in ("n1", "n2")}
+    lost, reachable = (network.stack.enter_context(network.servers["n3"].accept()[0]) for _ in clients)
+    family = "ip6" if network.family == socket.AF_INET6 else "ip"
+    side = "saddr" if rule.startswith("input") else "daddr"
+    chain = f"type filter hook {rule} {PORT} {family} {side} {network.addresses['n1']} drop"
+    network.sh("n3", f"nft 'table inet fault {{ chain fault {{ {chain}; }}; }}'")
+    for end in (lost, reachable):
+        end.send(b"a call")
+
+    def is_closed() -> bool:
+        with network.on("n3"):
+            stalled_clients.close(Cluster(), (PORT, PORT - 1))
+        return lost.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) == errno.ECONNABORTED
+
+    until(is_closed, 10)
+    reachable.send(b", and another")
+    assert clients["n2"].recv(6) == b"a call"
+    assert clients["n2"].recv(64) == b", and another"
