@@ -16,8 +16,11 @@ from quorate.lab.cluster.power import Machines, Power
 from quorate.lib.errors import Problem
 
 NORMAL_WEIGHT = 1024
-BOOT_WEIGHT = 128
-"""The CPU weight of a booting node. It limits the node only while the CPUs are saturated."""
+BOOT_WEIGHT = 512
+"""The CPU weight of a booting node. It limits the node only while the CPUs are saturated.
+
+With much less, the node's database server could not keep up with its peers, which would rightly cut it off.
+"""
 BOOT_TIME = 300.0
 """Seconds after which a node has its normal weight again."""
 POLL_INTERVAL = 2.0
