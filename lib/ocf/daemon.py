@@ -344,27 +344,32 @@ class Daemon(Agent):
         best_effort("removing the pid file", lambda: processes.forget(self.process_markers))
         best_effort("cleaning up", lambda: self.after_stop(was_running=was_running), share=CLEANUP_SHARE)
 
-    def _drain(self, block: PortBlock, *, is_sick: bool) -> None:
-        """Block new connections and wait for the open ones to finish, unless the service is unresponsive.
+    def _is_serving(self, *, is_sick: bool) -> bool:
+        """Return whether open connections can still finish.
 
         is_sick: The sentinel has found a fault, so a health check that times out does not mean overload.
         """
-        from quorate.lib.system.port_block import DRAIN_POLL_INTERVAL
-
-        process = self.processes.main()
-        if process is None or process.stopped or not self.params.flag("block_port"):
-            return
         try:
             self.check_health(self.deadline.within(DRAIN_CHECK_TIMEOUT))
         except HealthCheckError as error:
-            if is_sick or not error.timed_out:
-                return
             # Drain an overloaded service too. Its health check times out because all workers are busy, but it has the
             # most requests to lose.
-            _, is_overloaded = self.processes.explain_timeout(self.host.clock.time())
-            if not is_overloaded:
+            return error.timed_out and not is_sick and self.processes.explain_timeout(self.host.clock.time())[1]
+        return True
+
+    def _drain(self, block: PortBlock, *, is_sick: bool) -> None:
+        """Block new connections. Then wait for the open ones to finish, unless the service is unresponsive."""
+        from quorate.lib.system.port_block import DRAIN_POLL_INTERVAL
+
+        process = self.processes.main()
+        if process is None or not self.params.flag("block_port"):
+            return
+        try:
+            if process.stopped or not self._is_serving(is_sick=is_sick):
                 return
-        block.apply(self.deadline.share(0.1), process.pid)
+        finally:
+            # Block a failed service too. It can take long to exit, and the sentinel no longer withdraws it.
+            block.apply(self.deadline.share(0.1), process.pid)
         deadline = self.deadline.within(self.drain_timeout)
         for _ in deadline.polls(DRAIN_POLL_INTERVAL):
             remaining = block.open_connections()

@@ -10,7 +10,7 @@ import pytest
 
 from quorate.agents.openstack.dashboard import Dashboard
 from quorate.agents.openstack.keystone import KeystoneApi
-from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS
+from quorate.lib.rc import DEGRADED, ERR_GENERIC, SUCCESS, OcfError
 from quorate.lib.system.host import Result
 from quorate.lib.system.listeners import Connection, ListeningSocket
 from tests.support.calling import run_action
@@ -158,7 +158,7 @@ def test_service_that_is_too_busy_for_its_health_check_is_drained(host: FakeHost
 
 
 @pytest.mark.parametrize("state", ["hung", "suspended", "dead", "disabled"])
-def test_unresponsive_service_is_not_drained(host: FakeHost, iptables: FakeIptables, state: str) -> None:
+def test_unresponsive_service_is_blocked_but_not_drained(host: FakeHost, iptables: FakeIptables, state: str) -> None:
     run_action(KeystoneApi, host, "start")
     iptables.events.clear()
     (process,) = host.processes.values()
@@ -174,8 +174,21 @@ def test_unresponsive_service_is_not_drained(host: FakeHost, iptables: FakeIptab
         SUCCESS,
         "",
     )
-    assert "block" not in iptables.events
+    assert iptables.events == (["block", "unblock"] if state in ("hung", "suspended") else [])
     assert host.clock.now - begun < 2
+
+
+def test_service_whose_check_cannot_run_is_blocked(
+    host: FakeHost, iptables: FakeIptables, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def lacks_ports(*_: object) -> None:
+        raise OcfError(ERR_GENERIC, "Cannot open a socket")
+
+    run_action(KeystoneApi, host, "start")
+    iptables.events.clear()
+    monkeypatch.setattr(KeystoneApi, "check_health", lacks_ports)
+    assert run_action(KeystoneApi, host, "stop") == (SUCCESS, "")
+    assert iptables.events == ["block", "unblock"]
 
 
 class LockedIptables(FakeIptables):
