@@ -1,4 +1,4 @@
-"""The cluster stack's files: corosync.conf, and the keys of Corosync and Pacemaker Remote."""
+"""The cluster stack's files: corosync.conf, the units' drop-ins, and the keys of Corosync and Pacemaker Remote."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from quorate.lib.errors import Problem
 CONFIGURATION = "/etc/corosync/corosync.conf"
 AUTHKEY = "/etc/corosync/authkey"
 UNIT_DROP_IN = "/etc/systemd/system/corosync.service.d/60-quorate.conf"
+PACEMAKER_DROP_IN = "/etc/systemd/system/pacemaker.service.d/60-quorate.conf"
 KEY_SECRET = "corosync-authkey"
 QUICK_TOKEN = {"token": 1000}
 """Corosync's token in ms, if clients must wait until Corosync has dropped a dead node. Corosync's default is 3000."""
@@ -57,6 +58,7 @@ def files(site: Site, host: Host, secrets: Secrets) -> Iterator[ConfigFile]:
     yield ConfigFile(AUTHKEY, secrets.binary_key(KEY_SECRET), mode=0o400, key_store=AUTHKEY)
     delay = _seconds_to_drop_node(totem, len(ids)) + _BOOT_DELAY_MARGIN
     yield ConfigFile(UNIT_DROP_IN, render_template("corosync.service", seconds=delay))
+    yield ConfigFile(PACEMAKER_DROP_IN, render_template("pacemaker.service"))
 
 
 def _seconds_to_drop_node(totem: Mapping[str, object], nodes: int) -> int:

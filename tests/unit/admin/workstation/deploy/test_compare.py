@@ -144,8 +144,9 @@ NEEDS_NO_RESTART = (
     DURABLE_COMMIT,
     # A deployment reloads systemd-logind.
     "/etc/systemd/logind.conf.d/*",
-    # This matters only at a boot.
+    # These take effect at the next boot.
     "/etc/systemd/system/corosync.service.d/*",
+    "/etc/systemd/system/pacemaker.service.d/*",
     # Keystone reads these for every request, and the agents read those for every action.
     "/etc/keystone/*-keys/*",
     "/etc/quorate/*readiness*",

@@ -20,7 +20,7 @@ def test_nodes_get_only_the_files_and_peers_of_their_services() -> None:
     database = files("b")
     api = files("c")
     shared = {"/etc/corosync/corosync.conf", "/etc/corosync/authkey", HAPROXY, APT_FILE, NEEDRESTART_FILE, CA_FILE}
-    shared.add(corosync.UNIT_DROP_IN)
+    shared |= {corosync.UNIT_DROP_IN, corosync.PACEMAKER_DROP_IN}
     assert database.keys() & api.keys() == shared
     assert "gcomm://192.0.2.1:4567,192.0.2.2:4567\n" in database[GALERA_OPTIONS]
     assert "'haproxy'@'192.0.2.3'" in database[ACCOUNTS]
