@@ -65,7 +65,7 @@ MYSQL_BLOCK_PORT = Parameter(
     "boolean",
     "true",
     shortdesc="Move clients away before a stop",
-    longdesc="Before a planned stop, reject new connections to the client port with iptables, and close each open one "
+    longdesc="Before a stop, reject new connections to the client port with iptables, and close each open one "
     "between two transactions. Otherwise the stopping server fails its clients' statements with error 1047 or 1053. "
     "Without iptables they can reconnect to this server, and still get those errors.",
     reloadable=True,

@@ -54,7 +54,7 @@ class Daemon(Agent):
 
     # If None, the systemd unit runs its own command, and command() serves direct supervision only.
     unit_override: UnitOverride | None = None
-    # The nice value of the systemd unit. Values below -5 can starve Pacemaker's daemons and the APIs on a busy node.
+    # The nice value of the systemd unit. Values below -5 can starve the APIs on a busy node.
     nice = 0
     # Whether the service has a data directory, by which servers_on_data() can recognise its processes.
     has_data = False

@@ -20,10 +20,13 @@ _BATCH = 500
 def close(cluster: Cluster, ports: Collection[int]) -> None:
     """Close the connections on the local *ports* that wait in a backoff. Raises OSError.
 
-    The others stay open. They include the peers' probes, which would count a closed connection as a failure.
+    Their clients are unreachable or have stopped reading. The others stay open. They include the peers' probes, which
+    would count a closed connection as a failure.
     """
     on_ports = " or ".join(f"sport = :{port}" for port in ports)
     stalled = [remote for (_, remote), counters in list_sockets(cluster, on_ports).items() if counters.is_stalled]
     for start in range(0, len(stalled), _BATCH):
         clients = " or ".join(f"dst {remote}" for remote in stalled[start : start + _BATCH])
-        cluster.run(["ss", "--tcp", "--kill", "--numeric", f"( {on_ports} ) and ( {clients} )"], COMMAND_TIMEOUT)
+        selection = f"( {on_ports} ) and ( {clients} )"
+        if (result := cluster.run(["ss", "--tcp", "--kill", "--numeric", selection], COMMAND_TIMEOUT)).rc:
+            raise OSError(result.last_line())
