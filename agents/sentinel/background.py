@@ -69,30 +69,36 @@ class Tasks:
 
     def start(
         self, key: Hashable, function: Callable[[], object], *, interval: float = 0.0, then_wake: bool = False
-    ) -> None:
+    ) -> bool:
         """Run *function*, unless the last task with this *key* is still running, or began within *interval* seconds.
 
-        An error is logged unless it repeats the previous error.
+        Return whether the task has started, which it also has not if the node can start no thread. An error is logged
+        unless it repeats the previous error.
         """
         if key in self._running or monotonic() < self._due_at.get(key, 0.0):
-            return
+            return False
         if interval:
             self._due_at[key] = monotonic() + interval
         self._running.add(key)
         try:
             threading.Thread(target=self._run, args=(key, function, then_wake), name=str(key), daemon=True).start()
-        except RuntimeError:
+        except RuntimeError as error:
             self._running.discard(key)
-            raise
+            self._note_error(key, error)
+            return False
+        return True
+
+    def _note_error(self, key: Hashable, error: Exception) -> None:
+        text = f"{type(error).__name__}: {error}"
+        if self._errors.get(key) != text:
+            self._log.error(f"The task '{key}' has failed: {text}")
+        self._errors[key] = text
 
     def _run(self, key: Hashable, function: Callable[[], object], then_wake: bool = False) -> None:
         try:
             function()
         except Exception as error:
-            text = f"{type(error).__name__}: {error}"
-            if self._errors.get(key) != text:
-                self._log.error(f"The task '{key}' has failed: {text}")
-            self._errors[key] = text
+            self._note_error(key, error)
         else:
             self._errors.pop(key, None)
         finally:

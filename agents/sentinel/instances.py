@@ -110,7 +110,10 @@ class Instances:
     # --- events
 
     def watch(self, record: WatchRecord) -> None:
-        """Begin to check the instance in *record*, if its agent has a readiness check."""
+        """Begin to check the instance in *record*, if its agent has a readiness check.
+
+        Raises RuntimeError if no thread can start.
+        """
         name = record.instance
         self.forget(name)
         agent = self.create_agent(record, ACTION)
@@ -157,7 +160,8 @@ class Instances:
             instance = self.checked.get(name)
             if instance and member.agent.name == finding.service and not instance.stop_reason:
                 instance.stop_reason = f"Cut off by {' and '.join(finding.witnesses)}: {finding.evidence}"
-                self._tasks.start(f"kill {name}", member.kill)
+                if not self._tasks.start(f"kill {name}", member.kill):
+                    instance.stop_reason = ""
 
     def close(self) -> None:
         """Stop the checks, and give the withdrawn instances their traffic back on this node."""

@@ -12,5 +12,6 @@ class InlineTasks(Tasks):
 
     def start(
         self, key: Hashable, function: Callable[[], object], *, interval: float = 0.0, then_wake: bool = False
-    ) -> None:
+    ) -> bool:
         self._run(key, function)
+        return True

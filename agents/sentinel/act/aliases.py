@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 from xml.etree.ElementTree import Element
 
 from quorate.agents.network.dns_alias import DnsAlias
@@ -24,7 +25,9 @@ def start_action(cluster: Cluster, alias: str, action: str, parameters: Mapping[
     argv = ["env", *variables, f"OCF_RESOURCE_INSTANCE={alias}", AGENT, action]
     timer = threading.Timer(delay, cluster.run, (argv, TIMEOUT))
     timer.daemon = True
-    timer.start()
+    # The node may be unable to start a thread.
+    with suppress(RuntimeError):
+        timer.start()
 
 
 def of_service(aliases: Mapping[str, Mapping[str, str]], port: int) -> dict[str, Mapping[str, str]]:

@@ -170,23 +170,28 @@ class Blocker:
         """
         for service, engine in engines.items():
             node = banned.get(service, "")
-            if not node and self._disconnected.pop(service, ""):
-                self._tasks.start(f"readmit a member of {service}", engine.readmit)
+            if (
+                not node
+                and service in self._disconnected
+                and self._tasks.start(f"readmit to {service}", engine.readmit)
+            ):
+                del self._disconnected[service]
             others = [name for name in engine.nodes if name != node]
             is_agreed = all(name in situation.reports and service in situation.reports[name].blocks for name in others)
             if node in addresses and is_agreed and self._disconnected.get(service) != node:
-                self._disconnected[service] = node
                 members = (situation.member(name, service) for name in others)
                 remaining = [each.confirmation.identity for each in members if each and each.confirmation]
-                self._tasks.start(
-                    f"cut off {service}", partial(self._disconnect, engine, node, addresses[node], remaining)
-                )
+                disconnect = partial(self._disconnect, engine, node, addresses[node], remaining)
+                if self._tasks.start(f"cut off {service}", disconnect):
+                    self._disconnected[service] = node
 
     def close_sessions(self, sessions: Collection[Sessions]) -> None:
-        """Close the TCP connections of those *sessions* that the previous call did not list."""
-        for each in set(sessions) - self._closed:
-            self._tasks.start(f"close {each}", partial(self._close, each))
-        self._closed = frozenset(sessions)
+        """Close the TCP connections of those *sessions* that the previous call has not closed."""
+        self._closed = frozenset(
+            each
+            for each in sessions
+            if each in self._closed or self._tasks.start(f"close {each}", partial(self._close, each))
+        )
 
     def _load(self, blocks: Blocks) -> None:
         for cache in self._loaded.caches - blocks.caches:

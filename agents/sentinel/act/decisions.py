@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from collections import deque
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -96,10 +95,10 @@ class Decisions:
 
         Every sentinel that has voted for the eviction does this, so the node may already have left.
         """
-        self._evicted_at = self._host.clock.time()
-        undo = "Pacemaker fences it. If it does not rejoin, reboot it and run there: systemctl start pacemaker"
-        self._record(finding, undo)
-        self._tasks.start(f"evict {finding.node}", partial(self._kill_corosync, node_id))
+        if self._tasks.start(f"evict {finding.node}", partial(self._kill_corosync, node_id)):
+            self._evicted_at = self._host.clock.time()
+            undo = "Pacemaker fences it. If it does not rejoin, reboot it and run there: systemctl start pacemaker"
+            self._record(finding, undo)
 
     def clear_history(self) -> None:
         """Forget the last eviction, and the decisions that are closed."""
@@ -111,7 +110,7 @@ class Decisions:
         voters = " and ".join(finding.witnesses)
         self._log.warning(f"{voters} have decided to {finding.step} {what}: {finding.evidence}. {undo}")
         entry = vars(finding) | {"at": self._host.clock.time(), "undo": undo, "is_open": True}
-        self.entries = list(deque([*self.entries, entry], MAX_DECISIONS))
+        self.entries = [*self.entries, entry][-MAX_DECISIONS:]
 
     def _kill_corosync(self, node_id: str) -> None:
         result = self._cluster.run(["corosync-cfgtool", "-k", node_id], COMMAND_TIMEOUT)

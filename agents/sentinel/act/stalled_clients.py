@@ -28,5 +28,4 @@ def close(cluster: Cluster, ports: Collection[int]) -> None:
     for start in range(0, len(stalled), _BATCH):
         clients = " or ".join(f"dst {remote}" for remote in stalled[start : start + _BATCH])
         selection = f"( {on_ports} ) and ( {clients} )"
-        if (result := cluster.run(["ss", "--tcp", "--kill", "--numeric", selection], COMMAND_TIMEOUT)).rc:
-            raise OSError(result.last_line())
+        cluster.output(["ss", "--tcp", "--kill", "--numeric", selection], COMMAND_TIMEOUT)

@@ -98,8 +98,10 @@ class Configuration:
             self._expires = now + CIB_RETRY
             self._wait_until = now + READ_WAIT
             reader = threading.Thread(target=self._read, name="cib", daemon=True)
-            reader.start()
-            self._reader = reader
+            # If the node can start no thread, the old settings stay until the next attempt.
+            with suppress(RuntimeError):
+                reader.start()
+                self._reader = reader
 
     def current(self) -> Settings:
         """Refresh the settings, and return them. This waits for at most READ_WAIT."""

@@ -8,6 +8,7 @@ import random
 import threading
 import time
 from collections.abc import Hashable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 from quorate.agents.common.engine import Probe
@@ -165,7 +166,9 @@ class Probes:
                 self._probers.pop(target).close()
         for target in plans.keys() - self._probers.keys():
             name = f"{target.service} {target.request.name.lower()} {target.address or target.node}"
-            self._probers[target] = Prober(plans[target], name, self._log, self._proven)
+            # If the node can start no thread, the next call tries again.
+            with suppress(RuntimeError):
+                self._probers[target] = Prober(plans[target], name, self._log, self._proven)
 
     def delays(self, now: float, counts_from: float) -> dict[Target, float]:
         """Return the known results of :meth:`Prober.delay`.

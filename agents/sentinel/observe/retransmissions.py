@@ -53,10 +53,8 @@ def parse_sockets(listing: str) -> dict[tuple[str, str], SocketCounters]:
 
 def list_sockets(cluster: Cluster, selection: str) -> dict[tuple[str, str], SocketCounters]:
     """Return the counters of the sockets that match *selection*, which is a filter of ``ss``. Raises OSError."""
-    result = cluster.run(["ss", "--tcp", "--info", "--numeric", "--oneline", "--no-header", selection], COMMAND_TIMEOUT)
-    if result.rc:
-        raise OSError(result.last_line())
-    return parse_sockets(result.out)
+    argv = ["ss", "--tcp", "--info", "--numeric", "--oneline", "--no-header", selection]
+    return parse_sockets(cluster.output(argv, COMMAND_TIMEOUT))
 
 
 def repeated_segments() -> int:

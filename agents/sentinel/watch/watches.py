@@ -105,6 +105,7 @@ class Watches:
             records, rejected = {}, {self._directory: error.reason}
         except OSError as error:
             records, rejected = {}, {self._directory: f"cannot be read: {error.strerror}"}
+            self._reload_at = 0.0
         for name, reason in sorted(rejected.items() - self._rejected.items()):
             self._log.error(f"Watch record {name} {reason}: ignoring it")
         self._rejected = rejected
@@ -147,6 +148,14 @@ class Watches:
         watch = self._watches.get(record.instance)
         if watch and watch.record.fields == record.fields:
             return
+        try:
+            self._start(record, watch)
+        except RuntimeError as error:
+            self.forget(record.instance)
+            self._reload_at = 0.0
+            self._log_once(f"{record.instance}: left to the monitors until it can be watched: {error}")
+
+    def _start(self, record: WatchRecord, watch: ProcessWatch | None) -> None:
         if watch is None or not _is_same_process(watch.record, record):
             self.forget(record.instance)
             watch = ProcessWatch(
@@ -160,14 +169,8 @@ class Watches:
                 failures=self._failures,
                 on_exit=partial(self._post, self._on_exit),
             )
-            try:
-                watch.start()
-            except RuntimeError as error:
-                watch.close()
-                self._reload_at = 0.0
-                self._log_once(f"{record.instance}: left to the monitors until it can be watched: {error}")
-                return
             self._watches[record.instance] = watch
+            watch.start()
         watch.record = record
         if record.agent and not watch.state.has_exited and not watch.state.is_reported:
             agent = self._instances.create_agent(record, "monitor")

@@ -326,13 +326,14 @@ def test_watch_leaves_no_thread_and_no_descriptor(node: Node) -> None:
     until(lambda: not pidfds() and len(os.listdir(f"/proc/{daemon.pid}/task")) <= threads)
 
 
-def test_process_is_watched_once_after_a_shortage_of_threads(node: Node) -> None:
+@pytest.mark.parametrize("thread", ["exit of a", "a ready"])
+def test_process_is_watched_once_after_a_shortage_of_threads(node: Node, thread: str) -> None:
     shortage = node.directory / "shortage"
     shortage.touch()
     prelude = f"""
 import os, threading
 def start(thread, original=threading.Thread.start):
-    if thread.name == "exit of a" and os.path.exists({str(shortage)!r}):
+    if thread.name == {thread!r} and os.path.exists({str(shortage)!r}):
         raise RuntimeError("can't start new thread")
     original(thread)
 threading.Thread.start = start
@@ -340,7 +341,7 @@ threading.Thread.start = start
     node.cluster("a", "b")
     node.start(prelude=prelude)
     child = node.child()
-    node.register("a", child.pid)
+    node.register("a", child.pid, hung=str(node.directory / "hung"))
     node.register("b", node.child().pid)
     assert (node.state("a"), node.state("b")) == ("unwatched", "alive")
     shortage.unlink()

@@ -58,6 +58,13 @@ def test_one_eviction_an_hour_even_after_a_reboot() -> None:
     assert not node.decisions.eviction_obstacle()
 
 
+def test_eviction_that_cannot_start_does_not_count(monkeypatch) -> None:
+    node = Node()
+    monkeypatch.setattr(InlineTasks, "start", Mock(return_value=False))
+    node.decisions.evict(EVICTION, "3")
+    assert (node.decisions.eviction_obstacle(), node.decisions.entries) == ("", [])
+
+
 def test_cleared_history_keeps_only_the_open_decisions() -> None:
     node = Node()
     node.decisions.evict(EVICTION, "3")

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import ctypes
+import threading
 from collections.abc import Iterator
 from typing import Any
+from unittest.mock import Mock
 from xml.etree import ElementTree
 
 import pytest
@@ -22,6 +24,7 @@ PEERS = {"n1": "10.0.0.1", "n2": "10.0.0.2"}
 CLOSED = "ESTAB 0 0 10.0.0.1:25672 10.0.0.2:38000\nESTAB 0 0 10.0.0.1:33000 10.0.0.2:3306\n"
 BLOCKED = frozenset({("10.0.0.2", 25672)})
 SS = ["ss", "--tcp", "--no-header"]
+ALIAS = '<primitive id="api" provider="quorate" type="dns-alias"/>'
 
 # States of n2 as recorded by Pacemaker 2.1.5 in the lab.
 MEMBER = (
@@ -146,6 +149,15 @@ def test_connections_stay_open_in_maintenance_mode() -> None:
     handler.follow([view(1, 2), view(1)])
     assert cluster.ran == []
     assert not handler.blocks()
+
+
+def test_lost_node_is_disconnected_although_no_thread_can_update_the_aliases(monkeypatch: pytest.MonkeyPatch) -> None:
+    start = Mock(side_effect=RuntimeError("can't start new thread"))
+    monkeypatch.setattr(threading.Thread, "start", start)
+    monkeypatch.setattr(FakeCluster, "known_node", "n1")
+    cluster = FakeCluster(cib_with_state(LOST).replace("</resources>", f"{ALIAS}</resources>"))
+    assert follow(cluster, view(1, 2), view(1)) == ["INFO: Closed 2 connections to lost node n2"]
+    assert start.called
 
 
 def test_connections_to_a_lost_node_are_closed() -> None:
@@ -284,8 +296,7 @@ def test_aliases_learn_of_a_loss_before_fencing(
 
     monkeypatch.setattr(aliases, "start_action", record)
     monkeypatch.setattr(FakeCluster, "known_node", "n1")
-    alias = '<primitive id="api" provider="quorate" type="dns-alias"/></resources>'
-    cluster = FakeCluster(cib_with_state(MEMBER, properties).replace("</resources>", alias))
+    cluster = FakeCluster(cib_with_state(MEMBER, properties).replace("</resources>", f"{ALIAS}</resources>"))
     log = RecordingLog()
     memberships = [
         MembershipView(frozenset({1, 2, 3}), quorate=True),

@@ -326,6 +326,26 @@ def test_three_sentinels_cut_off_a_sick_member_and_readmit_it_after_a_cleanup(tm
         site.until(lambda: not site.n2.loop.document()["decisions"][0]["is_open"])
 
 
+def test_each_step_of_a_cut_off_is_repeated_if_its_thread_cannot_start(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    refused = set()
+
+    def refuse_once(thread: threading.Thread, start: Callable = threading.Thread.start) -> None:
+        attempt = (threading.get_ident(), thread.name)
+        if attempt not in refused:
+            refused.add(attempt)
+            raise RuntimeError("can't start new thread")
+        start(thread)
+
+    with closing(Site(tmp_path, THREE_PEERS, record=MEMBER)) as site, monkeypatch.context() as patch:
+        patch.setattr(threading.Thread, "start", refuse_once)
+        site.n1.error = LocalFault("broken")
+        site.until(lambda: all(node.removed for node in site.nodes[1:]) and site.n1.cut_offs)
+        assert {"kill db", "cut off small"} <= {name for _, name in refused}
+        assert [line for node in site.nodes for line in node.log.lines if "nexpected error" in line] == []
+
+
 def test_report_only_withdraws_a_sick_member_and_does_not_stop_it(tmp_path: Path) -> None:
     def is_reported(node: Node) -> bool:
         findings = node.loop.document()["findings"]
