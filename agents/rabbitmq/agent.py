@@ -79,8 +79,6 @@ class RabbitMQ(Clustered):
     meta = (("failure-timeout", "300s"), ("migration-threshold", "60"))
     helpers = ("epmd",)
     filter_parameters = ("distribution_port", "user")
-    # A lower priority than the database's, because a broker needs many seconds of CPU time to boot.
-    nice = -2
     # The CLI tools need epmd during a stop, but Debian's unit is ordered only after epmd.socket.
     unit_override = UnitOverride(
         after="epmd.service",
