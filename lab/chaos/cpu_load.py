@@ -16,7 +16,7 @@ from pathlib import Path
 from quorate.lib.errors import Problem
 
 _STAT = Path("/proc/stat")
-_SATURATED = 0.9
+SATURATED = 0.9
 """The share of all CPU time that a saturated host uses."""
 _MUCH_OTHER_WORK = 0.2
 """The share of all CPU time that work outside the lab must use, for the host to count as saturated.
@@ -75,7 +75,7 @@ def saturation(before: Ticks, after: Ticks, other_work: int) -> str:
     """
     other_work += after.stolen - before.stolen
     total = max(after.total - before.total, 1)
-    if (after.busy - before.busy) / total < _SATURATED or other_work / total < _MUCH_OTHER_WORK:
+    if (after.busy - before.busy) / total < SATURATED or other_work / total < _MUCH_OTHER_WORK:
         return ""
     return f"the host's CPUs were saturated, and other work than the lab used {min(other_work / total, 1):.0%} of them"
 

@@ -67,8 +67,6 @@ _MIN_CPU_SAMPLE = 3.0
 """The minimum seconds for measuring the utilization. A shorter sample can fall between the expensive requests."""
 MAX_HALVINGS = 2
 """How often the request rates may be halved. With less traffic the results would be meaningless."""
-SLOW_START = 15.0
-"""Seconds of incomplete warm-up after which the host counts as overloaded."""
 BETWEEN_ACTIONS = 15.0
 """Longest pause in seconds between two Pacemaker actions of a recovery that is still progressing."""
 _GOOD_REQUESTS_TIMEOUT = 60.0
@@ -295,14 +293,17 @@ class _Run:
             recorder.start()
         meter = cpu_load.Meter()
         needed = [(recorder, required_successes(recorder.profile)) for recorder in recorders]
-        deadline = Deadline(time, WARM_UP)
-        for _ in deadline.polls(0.2):
+        recent, sample = cpu_load.Meter(), Deadline(time, _MIN_CPU_SAMPLE)
+        for _ in Deadline(time, WARM_UP).polls(0.2):
             cold = [recorder for recorder, count in needed if recorder.ok_count < count]
             if not cold:
                 return meter
-            waited = deadline.elapsed()
-            if not deadline.passed() and waited > (self.halvings + 1) * SLOW_START:
-                self._halve_rates(f"{cold[0].workload.name} is still warming up after {waited:.0f} s")
+            if sample.passed():
+                # Every second of overload leaves a backlog, and the fault has to wait until that is gone.
+                if (utilization := recent.utilization(0.0)) >= cpu_load.SATURATED:
+                    self._halve_rates(f"CPU utilization is {utilization:.0%}")
+                    meter = cpu_load.Meter()
+                recent, sample = cpu_load.Meter(), Deadline(time, _MIN_CPU_SAMPLE)
         reason = cold[0].last_error or "no operation completed"
         raise Failed(f"workload {cold[0].workload.name} had too few successes during warm-up: {reason}")
 
