@@ -27,6 +27,7 @@ _HAPROXY_EDITS = {
     # writer.
     r"(retry-on|http-request disable-l7-retry|server unchecked:|srvtcpka-|use-server \S+ if \S+ \S+-writer/).*": "",
     r"default-server (inter \d+s|slowstart \d+s)$": "",
+    r"balance random.*": "balance roundrobin",
     r" tcp-ut \d+s": "",
     r"default-server inter \S+ fastinter .*": "default-server inter 2000 rise 2 fall 5",
     r"timeout (connect|check) .*": r"timeout \1 10s",

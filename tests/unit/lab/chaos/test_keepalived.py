@@ -18,7 +18,17 @@ def test_no_setting_that_speeds_up_our_proxy_is_left():
     ours = next(file.content.decode() for file in files if file.path == "/etc/haproxy/haproxy.cfg")
     lines = [line.strip() for line in keepalived.with_kolla_settings(ours).splitlines()]
     settings = "\n".join(line for line in lines if not line.startswith("#"))
-    for word in ("retry-on", "unchecked:", "fastinter", "slowstart", "tcp-ut", "srvtcpka-", "on-error", "-writer/"):
+    for word in (
+        "retry-on",
+        "random(",
+        "unchecked:",
+        "fastinter",
+        "slowstart",
+        "tcp-ut",
+        "srvtcpka-",
+        "on-error",
+        "-writer/",
+    ):
         assert word in ours
         assert word not in settings
     assert {line for line in lines if line.startswith(("timeout connect", "timeout check", "default-server"))} == {

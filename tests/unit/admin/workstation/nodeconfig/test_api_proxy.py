@@ -14,6 +14,7 @@ from http import HTTPStatus
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from queue import Queue
 
 import pytest
 
@@ -35,7 +36,7 @@ frontend: {kind: virtual-ip, addresses: {public: 192.0.2.10/24}, ports: {keyston
 NETWORK = "127.57.3."
 LOOPBACK = f"{NETWORK}9"
 PORT = 5000
-REQUESTS = 120
+REQUESTS = 600
 BUSY_SECONDS = 1.5
 
 
@@ -93,9 +94,9 @@ def wait_for_state(directory: Path, node: str, state: str) -> None:
     pytest.fail(f"HAProxy has not marked {node} as {state}")
 
 
-def answering_node(address: str = f"{NETWORK}10") -> str:
+def answering_node(address: str = f"{NETWORK}10", path: str = "/v3") -> str:
     with closing(HTTPConnection(address, PORT, timeout=10)) as connection:
-        connection.request("GET", "/v3")
+        connection.request("GET", path)
         return connection.getresponse().read().decode()
 
 
@@ -117,6 +118,57 @@ def test_a_returning_api_gets_few_requests_unless_it_is_the_only_one(tmp_path_fa
 
         peers.close()
         assert {answering_node() for _ in range(REQUESTS)} == {"n3"}
+
+
+@pytest.mark.skipif(not shutil.which("haproxy"), reason="haproxy is not installed")
+@pytest.mark.root
+def test_an_api_whose_requests_wait_gets_few_more(tmp_path_factory: pytest.TempPathFactory) -> None:
+    arrived = Queue()
+    may_answer = threading.Event()
+
+    class StuckOnN3(NameOfNode):
+        def do_GET(self) -> None:
+            if self.path == "/v3/users":
+                address = self.connection.getsockname()[0]
+                arrived.put(f"n{address[-1]}")
+                if address.endswith("3"):
+                    may_answer.wait(60)
+            super().do_GET()
+
+    directory = tmp_path_factory.mktemp("api")
+    shares = Counter()
+    with ExitStack() as stack:
+        for node in ("n1", "n2", "n3"):
+            start_api(node, stack, StuckOnN3)
+        stack.callback(may_answer.set)
+        start_proxy(directory, stack)
+        wait_for_state(directory, "n3", "UP")
+        for _ in range(REQUESTS):
+            connection = stack.enter_context(closing(HTTPConnection(f"{NETWORK}10", PORT, timeout=10)))
+            connection.request("GET", "/v3/users")
+            node = arrived.get(timeout=10)
+            shares[node] += 1
+            if node != "n3":
+                connection.getresponse().read()
+    assert 0 < shares["n3"] < 10, shares
+
+
+@pytest.mark.skipif(not shutil.which("haproxy"), reason="haproxy is not installed")
+@pytest.mark.root
+def test_a_read_is_repeated_on_another_instance(tmp_path_factory: pytest.TempPathFactory) -> None:
+    class Fails(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            self.send_response(HTTPStatus.INTERNAL_SERVER_ERROR if self.path == "/v3/users" else HTTPStatus.OK)
+            self.end_headers()
+
+    directory = tmp_path_factory.mktemp("api")
+    with ExitStack() as stack:
+        start_api("n1", stack)
+        start_api("n2", stack)
+        start_api("n3", stack, Fails)
+        start_proxy(directory, stack)
+        wait_for_state(directory, "n3", "UP")
+        assert {answering_node(path="/v3/users") for _ in range(REQUESTS)} == {"n1", "n2"}
 
 
 @pytest.mark.skipif(not shutil.which("haproxy"), reason="haproxy is not installed")
