@@ -24,8 +24,9 @@ for user in {OPERATOR} {GUEST}; do
     echo 'printf Welcome; printf "No mail" >&2' >/home/$user/.bashrc
 done
 echo '{OPERATOR} ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/{OPERATOR}; chmod 440 /etc/sudoers.d/{OPERATOR}
-cp -p ~/.ssh/id_ed25519 /etc/ssh/ssh_host_ed25519_key; systemctl start systemd-user-sessions ssh
-systemctl enable ssh
+cp -p ~/.ssh/id_ed25519 /etc/ssh/ssh_host_ed25519_key
+# systemd 257 forgets a running server when 'enable' adds the unit's alias.
+systemctl enable ssh; systemctl start systemd-user-sessions ssh
 """
 # A shared connection may still be open, so userdel needs --force.
 _CLEAN_UP = f"""
