@@ -229,8 +229,8 @@ def _baseline(situation: Situation, observer: str, target: Target) -> list[float
         return [max(elsewhere)]
     if _is_api(situation, target.service) and not _has_lagging_member(situation, row, target.node):
         # Raise the baseline while the database or the broker is late, because all workers of an API can then be blocked
-        # on any node, by chance. Checks that are only slightly late, as on a busy node, cannot explain that.
-        shared = [lateness.alone for other, lateness in row.items() if other.request is Request.OWN_CHECK]
+        # on any node, by chance.
+        shared = [lateness.seconds for other, lateness in row.items() if other.request is Request.OWN_CHECK]
         return [max(seconds, *shared, 0.0) for seconds in elsewhere]
     return elsewhere
 

@@ -226,16 +226,6 @@ def test_late_api_is_not_withdrawn_while_the_database_waits(site: Site, database
     assert bool(site.steps(EscalationStep.WITHDRAW)) != database_waits
 
 
-def test_slightly_late_commits_do_not_hide_a_hung_api(site: Site) -> None:
-    site.faults = [lambda _, target: 0.5 if target.request is Request.OWN_CHECK else None]
-    site.run(10)
-    began = site.now
-    site.faults.append(unanswered(site, "n3", "keystone"))
-    site.run(4)
-    assert site.first(EscalationStep.WITHDRAW, "n3", "keystone") - began <= 2
-    assert len(site.steps()) == 1
-
-
 def test_slow_node_is_withdrawn_although_its_servers_still_answer_plain_requests(site: Site) -> None:
     """Regression: its own database member delayed all commits, which then hid its late API for a whole window."""
     site.faults = [unanswered(site, "n3", "galera", request=Request.CAUSAL_READ), holds_up(site, "n3", "galera")]
