@@ -90,6 +90,9 @@ class Retransmissions:
 
         This test is far cheaper than :meth:`measure`, which lists the sockets.
         """
+        if self.lossy and now - self._readings[-1][0] > COMMAND_TIMEOUT:
+            # No measurement can start, as on a node that is short of threads.
+            self.lossy = frozenset()
         self._totals.append((now, repeated_segments()))
         while now - self._totals[0][0] > PERIOD:
             self._totals.popleft()

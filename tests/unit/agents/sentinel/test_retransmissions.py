@@ -53,3 +53,7 @@ def test_lost_segments_count_against_the_receiver(prefix: str, monkeypatch: pyte
             exchange()
             assert needs_measuring()
             assert lossy() == {Target("n2", "galera", Request.REPLICATION)}
+
+            with hosts.on("n1"):
+                counters["n1"].needs_measuring(time.monotonic() + 2 * retransmissions.COMMAND_TIMEOUT)
+            assert not counters["n1"].lossy, "an old measurement is no evidence"
