@@ -67,6 +67,8 @@ _MIN_CPU_SAMPLE = 3.0
 """The minimum seconds for measuring the utilization. A shorter sample can fall between the expensive requests."""
 MAX_HALVINGS = 2
 """How often the request rates may be halved. With less traffic the results would be meaningless."""
+SLOW_START = 15.0
+"""Seconds of incomplete warm-up after which the cluster counts as overloaded, even if this host has free CPU time."""
 BETWEEN_ACTIONS = 15.0
 """Longest pause in seconds between two Pacemaker actions of a recovery that is still progressing."""
 _GOOD_REQUESTS_TIMEOUT = 60.0
@@ -275,7 +277,7 @@ class _Run:
             )
 
     def _start_load(self) -> cpu_load.Meter:
-        """Warm up all workloads, and return the meter that has run since the last workload started.
+        """Warm up all workloads, and return the meter that has run since the load last changed.
 
         The heartbeats start last, because the first requests to an API are expensive, and both loads together can
         saturate a host.
@@ -293,17 +295,18 @@ class _Run:
             recorder.start()
         meter = cpu_load.Meter()
         needed = [(recorder, required_successes(recorder.profile)) for recorder in recorders]
-        recent, sample = cpu_load.Meter(), Deadline(time, _MIN_CPU_SAMPLE)
-        for _ in Deadline(time, WARM_UP).polls(0.2):
+        deadline = Deadline(time, WARM_UP)
+        rates_since = 0.0
+        for _ in deadline.polls(0.2):
             cold = [recorder for recorder, count in needed if recorder.ok_count < count]
             if not cold:
                 return meter
-            if sample.passed():
-                # Every second of overload leaves a backlog, and the fault has to wait until that is gone.
-                if (utilization := recent.utilization(0.0)) >= cpu_load.SATURATED:
-                    self._halve_rates(f"CPU utilization is {utilization:.0%}")
-                    meter = cpu_load.Meter()
-                recent, sample = cpu_load.Meter(), Deadline(time, _MIN_CPU_SAMPLE)
+            # Every second of overload leaves a backlog, and the fault has to wait until that is gone.
+            waited = deadline.elapsed() - rates_since
+            is_measured = waited >= _MIN_CPU_SAMPLE * (self.halvings + 1)
+            is_overloaded = waited > SLOW_START or (is_measured and meter.utilization(0.0) >= cpu_load.SATURATED)
+            if is_overloaded and self._halve_rates(f"{cold[0].workload.name} is still warming up"):
+                meter, rates_since = cpu_load.Meter(), deadline.elapsed()
         reason = cold[0].last_error or "no operation completed"
         raise Failed(f"workload {cold[0].workload.name} had too few successes during warm-up: {reason}")
 
