@@ -273,11 +273,12 @@ class TestRepairs(DeployedCloud):
 
     def test_the_cloud_serves_after_a_move_of_its_front_end_is_killed(self, machines: Machines) -> None:
         def list_servers(client: ApiClient, address: str) -> None:
-            # No cache has the new token, so Nova must ask Keystone. HAProxy draws an instance for each request,
-            # and one that has just started gets as little as one for every 16 that each of the others gets.
-            for _ in range(1 + 2 * 16):
+            # No cache has the new token, so Nova must ask Keystone. HAProxy may skip an instance, so ask each one.
+            for node in THREE:
                 with client.connect() as cloud:
                     assert cloud.compute.get_endpoint().startswith(f"https://{address}:8774/")
+                    direct = cloud.compute.get(f"https://{machines.lab.address(node)}:8774/v2.1/servers")
+                    assert direct.json() == {"servers": []}
                     assert list(cloud.compute.servers()) == []
 
         old = f"{NETWORK}10"

@@ -33,6 +33,7 @@ tls: sst
 services: {keystone: {}}
 frontend: {kind: virtual-ip, addresses: {public: 192.0.2.10/24}, ports: {keystone: 5000}}
 """
+WITH_SENTINELS = TOPOLOGY.replace("keystone: {}", "keystone: {}, sentinel: {}")
 NETWORK = "127.57.3."
 LOOPBACK = f"{NETWORK}9"
 PORT = 5000
@@ -103,18 +104,22 @@ def answering_node(address: str = f"{NETWORK}10", path: str = "/v3") -> str:
 @pytest.mark.skipif(not shutil.which("haproxy"), reason="haproxy is not installed")
 @pytest.mark.root
 @pytest.mark.slow
-def test_a_returning_api_gets_few_requests_unless_it_is_the_only_one(tmp_path_factory: pytest.TempPathFactory) -> None:
+@pytest.mark.parametrize("topology", [TOPOLOGY, WITH_SENTINELS], ids=["without-sentinels", "with-sentinels"])
+def test_a_returning_api_gets_few_requests_unless_it_is_the_only_one(
+    tmp_path_factory: pytest.TempPathFactory, topology: str
+) -> None:
     directory = tmp_path_factory.mktemp("api")
     with ExitStack() as stack, ExitStack() as peers:
         start_api("n1", peers)
         start_api("n2", peers)
-        start_proxy(directory, stack)
+        start_proxy(directory, stack, topology)
         wait_for_state(directory, "n3", "DOWN")
         start_api("n3", stack)
         wait_for_state(directory, "n3", "UP")
 
         shares = Counter(answering_node() for _ in range(REQUESTS))
-        assert 0 < shares["n3"] < REQUESTS / 6, shares
+        assert shares["n3"] < REQUESTS / 6, shares
+        assert any(answering_node() == "n3" for _ in range(10 * REQUESTS))
 
         peers.close()
         assert {answering_node() for _ in range(REQUESTS)} == {"n3"}
@@ -141,7 +146,7 @@ def test_an_api_whose_requests_wait_gets_few_more(tmp_path_factory: pytest.TempP
         for node in ("n1", "n2", "n3"):
             start_api(node, stack, StuckOnN3)
         stack.callback(may_answer.set)
-        start_proxy(directory, stack)
+        start_proxy(directory, stack, WITH_SENTINELS)
         wait_for_state(directory, "n3", "UP")
         for _ in range(REQUESTS):
             connection = stack.enter_context(closing(HTTPConnection(f"{NETWORK}10", PORT, timeout=10)))
@@ -166,7 +171,7 @@ def test_a_read_is_repeated_on_another_instance(tmp_path_factory: pytest.TempPat
         start_api("n1", stack)
         start_api("n2", stack)
         start_api("n3", stack, Fails)
-        start_proxy(directory, stack)
+        start_proxy(directory, stack, WITH_SENTINELS)
         wait_for_state(directory, "n3", "UP")
         assert {answering_node(path="/v3/users") for _ in range(REQUESTS)} == {"n1", "n2"}
 
