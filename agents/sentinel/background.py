@@ -72,7 +72,7 @@ class Tasks:
     ) -> bool:
         """Run *function*, unless the last task with this *key* is still running, or began within *interval* seconds.
 
-        Return whether the task has started, which it also has not if the node can start no thread. An error is logged
+        Return whether the task has started. It does not start if the node is short of threads. An error is logged
         unless it repeats the previous error.
         """
         if key in self._running or monotonic() < self._due_at.get(key, 0.0):
